@@ -186,7 +186,7 @@ static int begin_branch(struct in *in, uint32_t id)
 
 struct pruning {
     struct pfs_io *io;
-    const json_t *needed; /* its keys are paths */
+    const json_t *needed; /* an object whose keys are the paths to keep */
     struct pfs_path dir;
 };
 

@@ -292,7 +292,7 @@ int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)
 struct pfs_pg_pause {
     struct pfs_pg_place place; /* has the names of the branches */
     json_t *recalled;          /* or else this has them; see pfs_pg_pause_recall() */
-    struct around *branches;   /* those that have servers; the default one is first */
+    struct around *branches;   /* the branches that have servers, the default branch first */
     unsigned n;
 };
 

@@ -16,7 +16,7 @@
 
 struct cmd_store {
     struct pfs_path url;     /* without a slash at its end; "": none */
-    struct pfs_path options; /* mount options */
+    struct pfs_path options; /* the store's options, spelled as mount options */
 };
 
 /* Set the URL and the options; NULL leaves either as it is. Errors: PFS_EINVAL one is malformed, or
@@ -25,7 +25,7 @@ int cmd_store_set(struct cmd_store *store, const char *url, const char *options)
 
 /* Whether a setting is one of the two above. */
 bool cmd_store_has_setting(const char *name);
-/* Take such a setting. Errors: those of cmd_store_set(). */
+/* Apply a setting for which cmd_store_has_setting() is true. Errors: those of cmd_store_set(). */
 int cmd_store_take_setting(struct cmd_store *store, const char *name,
                            const char *value) PFS_MUST_USE;
 /* The lines for the file. */

@@ -55,7 +55,7 @@ int move_mount_prepare(struct move_mount *m)
     return pfs_pg_pause_prepare(m->dir.s, pid, &cmd_pg_restart_report, &m->pause);
 }
 
-/* The program has printed why it has failed. */
+/* Wait for a child process. If it fails, it has printed the reason itself. */
 static int await_success(struct pfs_child *child, const char *what, const char *dir)
 {
     const int err = pfs_child_wait(child);

@@ -318,7 +318,8 @@ static int open_destination(struct move *m)
     return PFS_FAILPOINT("move-opened");
 }
 
-/* A cluster's failover agents start Postgres there, unless the user has named its pageservers. */
+/* Whether the destination is mounted in the source's place. A cluster's volume is left to the
+ * failover agents instead, unless the user has named it by a pagefs:// URL. */
 static bool replaces_mount(const struct move *m)
 {
     return m->mount.status && (!m->to.registry || *m->to.served.s);

@@ -10,7 +10,7 @@
 struct move_source {
     struct move_place *place;
     /* As of the last move_source_check_free(). */
-    struct pfs_members safekeepers; /* n is 0 if it has none */
+    struct pfs_members safekeepers; /* the volume's safekeepers; the list may be empty */
     struct pfs_tls *tls;            /* for them; or NULL */
     struct pfs_mount_options files; /* has the paths of that certificate */
 };
