@@ -26,6 +26,13 @@ enum pfs_io_open {
 
 typedef int pfs_io_list_cb(void *ctx, const char *name);
 
+/* How sure it is that prefetched bytes will be read; the more urgent comes first. */
+enum pfs_prefetch {
+    PFS_PREFETCH_SURE,  /* a reader is about to wait for them */
+    PFS_PREFETCH_GUESS, /* fetch them only while the cache can afford that */
+    PFS_PREFETCH_NEEDS
+};
+
 struct pfs_io_ops {
     int (*open)(struct pfs_io *io, const char *name, int flags, struct pfs_file **out);
     void (*close)(struct pfs_file *file);
@@ -34,6 +41,8 @@ struct pfs_io_ops {
     /* Drop cached copies of this range, whose checksum was wrong. Returns whether reading it again
      * may give other bytes. May be NULL if rereading always gives the same bytes. */
     bool (*distrust)(struct pfs_file *file, uint64_t off, uint64_t len);
+    /* Start to fetch a range of the file, without waiting for anything. A hint; may be NULL. */
+    void (*prefetch)(struct pfs_file *file, uint64_t off, uint64_t len, enum pfs_prefetch need);
     /* Write everything. After a failure any part of it may have been written. */
     int (*pwritev)(struct pfs_file *file, const struct iovec *iov, int iovcnt, uint64_t off);
     /* Make the file's bytes and size durable. After a failure nothing is known about what is on

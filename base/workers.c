@@ -33,7 +33,7 @@ static const struct {
     [PFS_LANE_RENEWAL] = {"renewal", {3, 6, 0}},
     [PFS_LANE_MERGE] = {"merge", {3, 6, 0}},
     [PFS_LANE_UPLOAD] = {"upload", {2, 4, 0}},
-    [PFS_LANE_AHEAD] = {"object-ahead", {8, 16, 0}},
+    [PFS_LANE_AHEAD] = {"object-ahead", {12, 24, 0}},
 };
 
 /* The values of a task's `nudges`. */

@@ -75,6 +75,7 @@ struct pfs_obj_cache {
     _Atomic uint32_t recent[RECENT];
     unsigned n_recent;
     char *path;
+    struct pfs_fetch_account account;
 };
 
 static void trouble(struct pfs_obj_cache *cache, const char *what, int errnum)
@@ -251,18 +252,6 @@ bool pfs_obj_cache_get(struct pfs_obj_cache *cache, const struct pfs_obj_key *ke
     return found;
 }
 
-uint32_t pfs_obj_cache_expect(struct pfs_obj_cache *cache, const struct pfs_obj_key *key)
-{
-    struct pfs_cache_set set;
-    uint64_t at;
-    const struct pfs_cache_entry *e = find_in_set(cache, key, &set, &at);
-
-    if (!e)
-        return 0;
-    (void)posix_fadvise(cache->fd, (off_t)slot_at(at, &set, e), e->len, POSIX_FADV_WILLNEED);
-    return e->len;
-}
-
 static bool put(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, const void *data,
                 uint32_t len)
 {
@@ -389,6 +378,11 @@ void pfs_obj_cache_discard(struct pfs_obj_cache *cache, const struct pfs_obj_key
                          (off_t)slot_at(at, &set, e), PFS_OBJ_CHUNK);
 }
 
+struct pfs_fetch_account *pfs_obj_cache_account(struct pfs_obj_cache *cache)
+{
+    return &cache->account;
+}
+
 void pfs_obj_cache_stats(struct pfs_obj_cache *cache, struct pfs_obj_cache_stats *out)
 {
     struct stat st;
@@ -497,6 +491,7 @@ static int open_cache(const char *dir, const char *sub, uint64_t size_bytes,
         return err;
     }
     cache->n_recent = (unsigned)pfs_min64(cache->sets, RECENT);
+    pfs_fetch_account_init(&cache->account, cache->writable ? cache->sets * SET_BYTES : 0);
     *out = cache;
     return 0;
 }

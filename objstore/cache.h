@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "objstore/fetch_policy.h"
 
 #define PFS_OBJ_CHUNK 65536
 #define PFS_OBJ_PART  4096 /* the unit in which a chunk is read and verified */
@@ -25,6 +26,11 @@ struct pfs_obj_cache;
 struct pfs_obj_key {
     uint64_t a, b;
 };
+
+static inline bool pfs_obj_key_equal(const struct pfs_obj_key *x, const struct pfs_obj_key *y)
+{
+    return x->a == y->a && x->b == y->b;
+}
 
 struct pfs_obj_cache_stats {
     uint64_t hits, misses;
@@ -57,9 +63,6 @@ bool pfs_obj_cache_get(struct pfs_obj_cache *cache, const struct pfs_obj_key *ke
 bool pfs_obj_cache_peek(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, uint32_t at,
                         uint32_t len, void *buf, bool *due);
 void pfs_obj_cache_credit(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
-/* How many bytes of the chunk a get will probably find; 0 if it isn't cached. Also makes the kernel
- * start reading the chunk, which is expected to be needed soon. */
-uint32_t pfs_obj_cache_expect(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
 /* Store a chunk of 1 to PFS_OBJ_CHUNK bytes. Returns false if it wasn't stored. */
 bool pfs_obj_cache_put(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, const void *data,
                        uint32_t len);
@@ -68,7 +71,7 @@ bool pfs_obj_cache_put(struct pfs_obj_cache *cache, const struct pfs_obj_key *ke
 void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key,
                              uint32_t at, const void *data, uint32_t len);
 /* Return a bitmap of the chunk's parts that a get will probably find. With `soon`, the kernel also
- * starts reading the chunk, as for pfs_obj_cache_expect(). */
+ * starts reading the chunk. */
 uint32_t pfs_obj_cache_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, bool soon);
 /* Empty the cache if the disk is nearly full: other files have used up half of the space that
  * pfs_obj_cache_put_parts() leaves free. */
@@ -77,6 +80,8 @@ void pfs_obj_cache_clear_if_disk_full(struct pfs_obj_cache *cache);
 void pfs_obj_cache_drop(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
 /* Remove a chunk that is no longer wanted, and free its disk space. Best effort. */
 void pfs_obj_cache_discard(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
+/* What this process may still prefetch into the cache. It lives as long as the cache. */
+struct pfs_fetch_account *pfs_obj_cache_account(struct pfs_obj_cache *cache);
 void pfs_obj_cache_stats(struct pfs_obj_cache *cache, struct pfs_obj_cache_stats *out);
 
 #endif

@@ -4,32 +4,46 @@
 #include <string.h>
 
 #include "base/backoff.h"
+#include "base/parallel.h"
 
 #define UNKNOWN_TRIES 3
 
-/* Each put has another length, so the size alone tells which one a reader sees. */
-static const struct {
-    const char *text;
+struct step {
+    const char *text; /* NULL: the end. Each has another length, so a size tells which one it is */
     enum pfs_obj_if cond;
     bool stale; /* use the etag of the version before */
     int want;
-} steps[] = {
-    {"1", PFS_OBJ_IF_ABSENT, false, 0},
-    {"22", PFS_OBJ_IF_ABSENT, false, PFS_EEXIST},
-    {"333", PFS_OBJ_IF_MATCH, false, 0},
-    {"4444", PFS_OBJ_IF_MATCH, true, PFS_ECHANGED},
+};
+
+/* Each trial has an object of its own, so the trials run at the same time. */
+#define TRIALS 2
+static const struct step trials[TRIALS][4] = {
+    {
+        {"1", PFS_OBJ_IF_ABSENT, false, 0},
+        {"22", PFS_OBJ_IF_ABSENT, false, PFS_EEXIST},
+    },
+    {
+        {"1", PFS_OBJ_IF_ABSENT, false, 0},
+        {"333", PFS_OBJ_IF_MATCH, false, 0},
+        {"4444", PFS_OBJ_IF_MATCH, true, PFS_ECHANGED},
+    },
+};
+
+struct conditions_check {
+    struct pfs_objstore *store;
+    const struct pfs_obj_call *call;
+    char names[TRIALS][sizeof(PFS_OBJ_SCRATCH) + 32];
 };
 
 /* Repeat a put that must not succeed if its outcome is unknown. */
-static int put(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
-               unsigned step, const char *etag, struct pfs_obj_info *info)
+static int put(const struct conditions_check *check, const char *name, const struct step *step,
+               const char *etag, struct pfs_obj_info *info)
 {
     int err = PFS_EUNKNOWN;
 
     for (unsigned i = 0; i < UNKNOWN_TRIES && err == PFS_EUNKNOWN; i++)
-        err =
-            pfs_obj_put(store, call, name, steps[step].text, strlen(steps[step].text),
-                        steps[step].cond, steps[step].cond == PFS_OBJ_IF_MATCH ? etag : NULL, info);
+        err = pfs_obj_put(check->store, check->call, name, step->text, strlen(step->text),
+                          step->cond, step->cond == PFS_OBJ_IF_MATCH ? etag : NULL, info);
     return err;
 }
 
@@ -59,25 +73,40 @@ static int judge(const struct pfs_objstore *store, int err, int want)
     return refuse(store, what);
 }
 
-int pfs_obj_check_conditions(struct pfs_objstore *store, const struct pfs_obj_call *call)
+static int run_trial(void *ctx, unsigned i)
 {
-    char name[sizeof(PFS_OBJ_SCRATCH) + 32], old[PFS_OBJ_ETAG_MAX] = "", why[1024];
-    const char *const names[] = {name};
+    const struct conditions_check *check = ctx;
+    char old[PFS_OBJ_ETAG_MAX] = "";
     struct pfs_obj_info info = {0};
     int err = 0;
 
-    snprintf(name, sizeof(name), PFS_OBJ_SCRATCH "%016llx", (unsigned long long)pfs_random_id());
-    for (unsigned i = 0; i < sizeof(steps) / sizeof(steps[0]) && !err; i++) {
+    for (const struct step *step = trials[i]; step->text && !err; step++) {
         struct pfs_obj_info now = {0};
 
-        err = put(store, call, name, i, steps[i].stale ? old : info.etag, &now);
-        err = judge(store, err, steps[i].want);
-        if (steps[i].want == 0) {
+        err = put(check, check->names[i], step, step->stale ? old : info.etag, &now);
+        err = judge(check->store, err, step->want);
+        if (step->want == 0) {
             memcpy(old, info.etag, sizeof(old));
             info = now;
         }
     }
+    return err;
+}
+
+int pfs_obj_check_conditions(struct pfs_objstore *store, const struct pfs_obj_call *call)
+{
+    struct conditions_check check = {.store = store, .call = call};
+    const char *names[TRIALS];
+    char why[1024];
+    int err;
+
+    for (unsigned i = 0; i < TRIALS; i++) {
+        snprintf(check.names[i], sizeof(check.names[i]), PFS_OBJ_SCRATCH "%016llx",
+                 (unsigned long long)pfs_random_id());
+        names[i] = check.names[i];
+    }
+    err = pfs_parallel(TRIALS, TRIALS, run_trial, &check);
     snprintf(why, sizeof(why), "%s", pfs_err_message());
-    (void)!pfs_obj_remove(store, call, names, 1); /* if it stays, it does no harm */
+    (void)!pfs_obj_remove(store, call, names, TRIALS); /* if they stay, they do no harm */
     return err ? pfs_fail(err, "%s", why) : 0;
 }

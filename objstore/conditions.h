@@ -6,7 +6,7 @@
 
 #include "objstore/objstore.h"
 
-/* Put one small object four times, then remove it. Errors: PFS_ENOTSUP the store ignores or refuses
+/* Put two small objects a few times, then remove them. Errors: PFS_ENOTSUP the store ignores or refuses
  * conditions (the message says what follows from that); those of a put. */
 int pfs_obj_check_conditions(struct pfs_objstore *store,
                              const struct pfs_obj_call *call) PFS_MUST_USE;

@@ -2,8 +2,11 @@
  *
  * Objects are read in chunks of 64 KiB. One request fetches all missing chunks of a read, so
  * reading bytes that span two chunks costs at most one request, of 128 KiB. Threads that need the
- * same chunk share a request. Sequential reads trigger read-ahead, in ranges that double up to 4
- * MiB, with up to 8 requests at a time.
+ * same chunk share a request.
+ *
+ * Background tasks fetch the ranges that readers announce (prefetch() in base/io.h), and the regions
+ * in which misses keep falling (fetch_policy.h). They send up to 12 requests of 4 MiB at a time. A
+ * short read doesn't wait for a guess that would take longer than a request of its own.
  *
  * If the store is a directory, a request costs little beyond the bytes that it reads. In that case,
  * instances that share a memory budget (pfs_obj_io_share()) fetch only the requested bytes for a
@@ -18,9 +21,10 @@
 
 struct pfs_obj_io_stats {
     uint64_t hits;          /* chunks found in memory or in the cache */
-    uint64_t requests;      /* gets, including read-ahead */
+    uint64_t requests;      /* gets, including prefetches */
     uint64_t fetched_bytes; /* bytes that `requests` have fetched */
-    uint64_t ahead_bytes;   /* the part of `fetched_bytes` that was read ahead */
+    uint64_t ahead_bytes;   /* the part of `fetched_bytes` that was prefetched */
+    uint64_t read_bytes;    /* bytes that readers have read, whether fetched or cached */
 };
 
 /* Create an I/O object (base/io.h) whose files are the store's objects. Its open() sends no
@@ -29,7 +33,7 @@ struct pfs_obj_io_stats {
  * chunks from memory and from the cache.
  *
  * A read fails with the store's error after the store's timeout, for all threads that waited for
- * the same request. If that request was read-ahead, a waiting thread first retries with a request
+ * the same request. If that request was a prefetch, a waiting thread first retries with a request
  * of its own. PFS_ENOENT: the object was deleted, and these bytes aren't cached; PFS_ECORRUPT: the
  * object ends before the requested range does.
  *

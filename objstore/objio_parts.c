@@ -11,9 +11,13 @@
 #include "base/clock.h"
 #include "objstore/objio_impl.h"
 
-/* After that, read-ahead that nobody has read may be dropped. */
-#define STALE_NS       (5 * PFS_NS_PER_S)
 #define PART_BYTES_MAX ((size_t)PFS_PART_CHUNKS_MAX * PFS_OBJ_CHUNK)
+#define SHORT_CHUNKS 2 /* a lookup's block spans at most so many */
+
+static uint32_t chunks_of(const struct pfs_objio_range *range)
+{
+    return (uint32_t)(range->end - range->first);
+}
 
 /* --- the list --------------------------------------------------------------------------------- */
 
@@ -43,18 +47,18 @@ static void list_add(struct pfs_obj_io *io, struct pfs_objio_part *part)
     part->older->newer = part;
     io->list.older = part;
     io->n_parts++;
-    io->n_chunks += part->n;
+    io->n_chunks += chunks_of(&part->range);
     part->listed = true;
     count(io);
 }
 
 static void list_remove(struct pfs_obj_io *io, struct pfs_objio_part *part)
 {
-    assert(part->listed && io->n_parts > 0 && io->n_chunks >= part->n);
+    assert(part->listed && io->n_parts > 0 && io->n_chunks >= chunks_of(&part->range));
     part->older->newer = part->newer;
     part->newer->older = part->older;
     io->n_parts--;
-    io->n_chunks -= part->n;
+    io->n_chunks -= chunks_of(&part->range);
     part->listed = false;
     count(io);
 }
@@ -84,18 +88,21 @@ static void take_spare(struct pfs_obj_io *io, struct pfs_objio_part *part)
     pthread_mutex_unlock(&io->mu);
 }
 
-static bool is_of(const struct pfs_objio_part *part, const struct pfs_obj_key *object)
-{
-    return part->object.a == object->a && part->object.b == object->b;
-}
-
+/* Of the parts that have a chunk, the one that has it first. */
 static struct pfs_objio_part *find(struct pfs_obj_io *io, const struct pfs_obj_key *object,
                                    uint64_t chunk)
 {
-    for (struct pfs_objio_part *p = io->list.older; p != &io->list; p = p->older)
-        if (is_of(p, object) && chunk >= p->first && chunk < p->first + p->n)
+    struct pfs_objio_part *best = NULL;
+
+    for (struct pfs_objio_part *p = io->list.older; p != &io->list; p = p->older) {
+        if (!pfs_objio_range_has(&p->range, object, chunk))
+            continue;
+        if (p->state == PFS_PART_HERE)
             return p;
-    return NULL;
+        if (!best || p->due_ns < best->due_ns)
+            best = p;
+    }
+    return best;
 }
 
 static bool fits(const struct pfs_obj_io *io, uint32_t n)
@@ -104,8 +111,8 @@ static bool fits(const struct pfs_obj_io *io, uint32_t n)
            fits_with_others(io, n);
 }
 
-/* Drop the oldest parts until n more chunks fit; for read-ahead, only parts that nobody is expected
- * to need. Stale parts that are also in the cache are always dropped. Returns whether the chunks
+/* Drop the oldest parts until n more chunks fit; for a prefetch, not those that a reader is expected
+ * to need and that the disk cache lacks. Stale parts that are also in the cache are always dropped. Returns whether the chunks
  * fit. */
 static bool evict_parts(struct pfs_obj_io *io, uint32_t n, bool ahead)
 {
@@ -113,8 +120,8 @@ static bool evict_parts(struct pfs_obj_io *io, uint32_t n, bool ahead)
     struct pfs_objio_part *next;
 
     for (struct pfs_objio_part *p = io->list.newer; p != &io->list; p = next) {
-        const bool stale = now - p->at_ns > STALE_NS;
-        const bool awaited = p->ahead && !p->used_up && !stale;
+        const bool stale = now - p->at_ns > PFS_OBJIO_STALE_NS;
+        const bool awaited = p->ahead && !p->used_up && !p->stored && !stale;
 
         next = p->newer;
         if (p->users > 0 || (!(stale && p->stored) && (fits(io, n) || (ahead && awaited))))
@@ -142,7 +149,7 @@ static uint64_t sweep(void *arg)
     pthread_mutex_lock(&io->mu);
     for (struct pfs_objio_part *p = io->list.newer; p != &io->list; p = next) {
         next = p->newer;
-        if (p->users == 0 && pfs_mono_coarse_ns() - p->at_ns > STALE_NS) {
+        if (p->users == 0 && pfs_mono_coarse_ns() - p->at_ns > PFS_OBJIO_STALE_NS) {
             list_remove(io, p);
             part_free(io, p);
         }
@@ -151,79 +158,72 @@ static uint64_t sweep(void *arg)
     if (!more)
         free_spares(io);
     pthread_mutex_unlock(&io->mu);
-    return more ? pfs_mono_ns() + STALE_NS : PFS_NEVER;
+    return more ? pfs_mono_ns() + PFS_OBJIO_STALE_NS : PFS_NEVER;
 }
 
 static void plan_sweep(struct pfs_obj_io *io)
 {
-    const struct pfs_task_config config = {io->workers, PFS_LANE_VOLUME, sweep, io, STALE_NS};
+    const struct pfs_task_config config = {io->workers, PFS_LANE_VOLUME, sweep, io, PFS_OBJIO_STALE_NS};
 
     if (io->memory && (io->sweeper.started || !pfs_task_start(&io->sweeper, &config, PFS_NEVER)))
         pfs_task_nudge(&io->sweeper);
 }
 
-/* Create a part. Its first chunk must be in no part; it ends where the next part begins. */
-static struct pfs_objio_part *begin(struct pfs_obj_file *file, uint64_t first, uint32_t n,
-                                    bool ahead)
+/* Create a part that is COMING, and has one reference. */
+static struct pfs_objio_part *begin(struct pfs_obj_io *io, const char *name,
+                                    const struct pfs_objio_range *range, bool ahead)
 {
-    struct pfs_obj_io *io = file->io;
+    const uint32_t n = chunks_of(range);
     struct pfs_objio_part *part;
 
-    for (struct pfs_objio_part *p = io->list.newer; p != &io->list; p = p->newer)
-        if (is_of(p, &file->object) && p->first >= first)
-            n = (uint32_t)pfs_min64(n, p->first - first);
     assert(n > 0 && n <= PFS_PART_CHUNKS_MAX);
     if (!evict_parts(io, n, ahead) && ahead)
         return NULL;
     part = calloc(1, sizeof(*part));
     if (!part)
         return NULL;
-    part->object = file->object;
-    part->first = first;
-    part->n = n;
+    part->range = *range;
     part->ahead = ahead;
     part->users = 1;
     part->at_ns = pfs_mono_coarse_ns();
+    part->due_ns = pfs_mono_ns() + pfs_fetch_cost_ns(&io->cost, (uint64_t)n * PFS_OBJ_CHUNK);
     pfs_buf_init(&part->data, (size_t)n * PFS_OBJ_CHUNK);
-    strcpy(part->name, file->name);
+    snprintf(part->name, sizeof(part->name), "%s", name);
     list_add(io, part);
     plan_sweep(io);
     return part;
 }
 
-uint64_t pfs_objio_first_missing_chunk(struct pfs_obj_io *io, const struct pfs_obj_key *object,
-                                       uint64_t chunk)
+void pfs_objio_parts_trim(struct pfs_obj_io *io, struct pfs_objio_range *range)
 {
     const struct pfs_objio_part *part;
 
-    while ((part = find(io, object, chunk)))
-        chunk = part->first + part->n;
-    return chunk;
+    while (range->first < range->end && (part = find(io, &range->object, range->first)))
+        range->first = pfs_min64(part->range.end, range->end);
+    while (range->first < range->end && (part = find(io, &range->object, range->end - 1)))
+        range->end = pfs_max64(part->range.first, range->first);
 }
 
-bool pfs_objio_part_is_coming(struct pfs_obj_io *io, const struct pfs_obj_key *object,
-                              uint64_t chunk)
+struct pfs_objio_part *pfs_objio_part_begin_ahead(struct pfs_obj_io *io, const char *name,
+                                                  const struct pfs_objio_range *range,
+                                                  enum pfs_prefetch need)
 {
-    const struct pfs_objio_part *part = find(io, object, chunk);
+    struct pfs_objio_part *part = begin(io, name, range, true);
 
-    return part && part->state == PFS_PART_COMING;
-}
-
-struct pfs_objio_part *pfs_objio_part_begin_ahead(struct pfs_obj_file *file, uint64_t first,
-                                                  uint32_t n)
-{
-    return begin(file, first, n, true);
+    if (part)
+        part->is_guess = need == PFS_PREFETCH_GUESS;
+    return part;
 }
 
 void pfs_objio_part_shrink(struct pfs_obj_io *io, struct pfs_objio_part *part, uint64_t first,
-                           uint32_t n)
+                           uint64_t end)
 {
     pthread_mutex_lock(&io->mu);
-    assert(part->state == PFS_PART_COMING && first >= part->first && n > 0);
-    assert(first + n <= part->first + part->n);
-    io->n_chunks -= part->n - n;
-    part->first = first;
-    part->n = n;
+    assert(part->state == PFS_PART_COMING);
+    assert(first >= part->range.first && first < end && end <= part->range.end);
+    io->n_chunks -= chunks_of(&part->range) - (end - first);
+    part->range.first = first;
+    part->range.end = end;
     count(io);
     pthread_mutex_unlock(&io->mu);
 }
@@ -233,8 +233,6 @@ static void wait_for(struct pfs_obj_io *io, struct pfs_objio_part *part)
 {
     part->users++;
     if (part->state == PFS_PART_COMING) {
-        if (part->task)
-            pfs_task_hurry(part->task);
         pthread_mutex_unlock(&io->mu);
         pfs_blocking();
         pthread_mutex_lock(&io->mu);
@@ -250,25 +248,56 @@ struct pfs_objio_part *pfs_objio_part_get(struct pfs_obj_io *io, const struct pf
 
     pthread_mutex_lock(&io->mu);
     part = find(io, object, chunk);
+    if (part && part->state != PFS_PART_HERE)
+        part = NULL;
     if (part)
-        wait_for(io, part);
+        part->users++;
     pthread_mutex_unlock(&io->mu);
     return part;
 }
 
-struct pfs_objio_part *pfs_objio_part_get_or_begin(struct pfs_obj_file *file, uint64_t chunk,
-                                                   uint32_t n, bool *mine)
+/* Whether a guess will probably arrive before a small request would. One that is long overdue may
+ * take any time. */
+static bool is_imminent(const struct pfs_obj_io *io, const struct pfs_objio_part *part)
 {
+    const uint64_t now_ns = pfs_mono_ns(), latency_ns = io->cost.latency_ns;
+
+    return part->due_ns <= now_ns + latency_ns && now_ns <= part->due_ns + latency_ns;
+}
+
+/* Begin the part for a reader that has found none to wait for. The caller holds io->mu. */
+static struct pfs_objio_part *begin_for_reader(struct pfs_obj_file *file,
+                                               struct pfs_objio_range *range, bool is_short)
+{
+    struct pfs_obj_io *io = file->io;
+    struct pfs_objio_part *part = pfs_ahead_take(io, &file->object, range->first, PFS_PREFETCH_SURE);
+
+    if (!part && !is_short)
+        part = pfs_ahead_take(io, &file->object, range->first, PFS_PREFETCH_GUESS);
+    if (part)
+        return part;
+    for (struct pfs_objio_part *p = io->list.newer; p != &io->list; p = p->newer)
+        if (pfs_obj_key_equal(&p->range.object, &file->object) && p->range.first > range->first)
+            range->end = pfs_min64(range->end, p->range.first);
+    return begin(io, file->name, range, false);
+}
+
+struct pfs_objio_part *pfs_objio_part_get_or_begin(struct pfs_obj_file *file, uint64_t chunk,
+                                                   uint64_t end, bool *mine)
+{
+    struct pfs_objio_range range = {file->object, chunk, end};
+    const bool is_short = chunks_of(&range) <= SHORT_CHUNKS;
     struct pfs_obj_io *io = file->io;
     struct pfs_objio_part *part;
 
     pthread_mutex_lock(&io->mu);
     part = find(io, &file->object, chunk);
-    *mine = !part;
-    if (part)
-        wait_for(io, part);
+    *mine = !part || (part->state == PFS_PART_COMING && part->is_guess && is_short &&
+                      !is_imminent(io, part));
+    if (*mine)
+        part = begin_for_reader(file, &range, is_short);
     else
-        part = begin(file, chunk, n, false);
+        wait_for(io, part);
     pthread_mutex_unlock(&io->mu);
     return part;
 }
@@ -280,12 +309,16 @@ void pfs_objio_part_put(struct pfs_obj_io *io, struct pfs_objio_part *part, bool
     part->used_up |= used_up;
     part->at_ns = pfs_mono_coarse_ns();
     if (--part->users == 0) {
-        /* Keep read-ahead for its reader; anything else can be read from the cache. */
-        if (part->listed && part->stored && (!part->ahead || part->used_up))
+        /* Keep a prefetched part for its reader; anything else can be read from the cache. */
+        const bool is_awaited = part->ahead && !part->is_guess && !part->used_up;
+
+        if (part->listed && part->stored && !is_awaited)
             list_remove(io, part);
         if (!part->listed)
             part_free(io, part);
     }
+    if (used_up) /* wishes may be waiting for this memory */
+        pfs_ahead_wake(io);
     pthread_mutex_unlock(&io->mu);
 }
 
@@ -297,8 +330,8 @@ void pfs_objio_parts_drop(struct pfs_obj_io *io, const struct pfs_obj_key *objec
     pthread_mutex_lock(&io->mu);
     for (struct pfs_objio_part *p = io->list.newer; p != &io->list; p = next) {
         next = p->newer;
-        if (!is_of(p, object) || p->state != PFS_PART_HERE || p->first >= end ||
-            p->first + p->n <= first)
+        if (!pfs_obj_key_equal(&p->range.object, object) || p->state != PFS_PART_HERE ||
+            p->range.first >= end || p->range.end <= first)
             continue;
         list_remove(io, p);
         if (p->users == 0)
@@ -322,10 +355,11 @@ void pfs_objio_parts_release(struct pfs_obj_io *io)
 
 /* --- fetching --------------------------------------------------------------------------------- */
 
-static int get(struct pfs_obj_io *io, struct pfs_objio_part *part, struct pfs_obj_info *info)
+static int get(struct pfs_obj_io *io, struct pfs_objio_part *part)
 {
     const struct pfs_obj_call call = {.cancel = &io->canceled};
-    const uint64_t len = (uint64_t)part->n * PFS_OBJ_CHUNK;
+    const uint64_t len = (uint64_t)chunks_of(&part->range) * PFS_OBJ_CHUNK;
+    const uint64_t began_ns = pfs_mono_ns();
     int err;
 
     if (len == PART_BYTES_MAX)
@@ -334,13 +368,16 @@ static int get(struct pfs_obj_io *io, struct pfs_objio_part *part, struct pfs_ob
     if (err)
         return err;
     io->requests++;
-    err = pfs_obj_get(io->store, &call, part->name, part->first * PFS_OBJ_CHUNK, len, &part->data,
-                      info);
+    err = pfs_obj_get(io->store, &call, part->name, part->range.first * PFS_OBJ_CHUNK, len,
+                      &part->data, NULL);
     if (err)
         return err;
+    pfs_fetch_cost_note(&io->cost, part->data.len, pfs_mono_ns() - began_ns);
     io->fetched_bytes += part->data.len;
     if (part->ahead)
         io->ahead_bytes += part->data.len;
+    if (part->is_guess)
+        pfs_fetch_account_spend(io->account, part->data.len);
     return 0;
 }
 
@@ -351,7 +388,7 @@ static bool store(struct pfs_obj_io *io, const struct pfs_objio_part *part)
 
     for (size_t off = 0; io->cache && off < part->data.len; off += PFS_OBJ_CHUNK) {
         const struct pfs_obj_key key =
-            pfs_obj_chunk_key(&part->object, part->first + off / PFS_OBJ_CHUNK);
+            pfs_obj_chunk_key(&part->range.object, part->range.first + off / PFS_OBJ_CHUNK);
         const uint32_t len = (uint32_t)pfs_min64(PFS_OBJ_CHUNK, part->data.len - off);
 
         all = pfs_obj_cache_put(io->cache, &key, part->data.data + off, len) && all;
@@ -363,10 +400,11 @@ static bool store(struct pfs_obj_io *io, const struct pfs_objio_part *part)
  * the list finds it in the cache. */
 void pfs_objio_part_fetch(struct pfs_obj_io *io, struct pfs_objio_part *part)
 {
-    struct pfs_obj_info info;
-    int err = get(io, part, &info);
+    const int err = get(io, part);
     const bool stored = !err && store(io, part);
 
+    if (part->is_guess && !err && !stored)
+        pfs_fetch_account_forfeit(io->account);
     pthread_mutex_lock(&io->mu);
     assert(part->state == PFS_PART_COMING && part->listed);
     part->state = err ? PFS_PART_FAILED : PFS_PART_HERE;
@@ -375,8 +413,6 @@ void pfs_objio_part_fetch(struct pfs_obj_io *io, struct pfs_objio_part *part)
         part->err = err;
         snprintf(part->why, sizeof(part->why), "%s", pfs_err_message());
         list_remove(io, part);
-    } else {
-        pfs_ahead_ends(io, &part->object, info.size_bytes);
     }
     pthread_cond_broadcast(&io->fetched);
     pthread_mutex_unlock(&io->mu);

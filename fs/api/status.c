@@ -64,6 +64,8 @@ const struct pfs_metric pfs_home_metrics[] = {
     {"fetches", PFS_COUNTER, PFS_UNIT_NONE, "requests for parts of layers", HOME(fetched.requests)},
     {"fetched_bytes", PFS_COUNTER, PFS_UNIT_BYTES, "data fetched by requests for parts of layers",
      HOME(fetched.fetched_bytes)},
+    {"fetch_read_bytes", PFS_COUNTER, PFS_UNIT_BYTES,
+     "bytes of layers read from the store or its cache", HOME(fetched.read_bytes)},
     {"fetch_hits", PFS_COUNTER, PFS_UNIT_NONE, "blocks read without a request", HOME(fetched.hits)},
     {"cache_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "disk cache in use by all mounts",
      HOME(cache.used_bytes)},

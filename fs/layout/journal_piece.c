@@ -15,7 +15,9 @@
 #define MAGIC   "pfspiece"
 #define VERSION 1
 #define LEVEL   1
-#define AHEAD   8 /* number of pieces fetched in parallel */
+/* So many pieces are fetched in parallel, unless they are longer than this together. */
+#define AHEAD       PFS_PARALLEL_MAX
+#define AHEAD_BYTES (8 * PFS_SEGMENT_SIZE)
 
 _Static_assert(sizeof(MAGIC) - 1 == 8, "the magic has 8 bytes");
 
@@ -208,11 +210,15 @@ static int fetch_all(struct fetch *f, struct pfs_rawlog *log)
     int err = pfs_rawlog_reset(log, b->pieces[0].from);
 
     for (unsigned i = 0, n; i < b->n_pieces && !err; i += n) {
-        n = (unsigned)pfs_min64(AHEAD, b->n_pieces - i);
         f->pieces = &b->pieces[i];
+        n = (unsigned)pfs_min64(AHEAD, b->n_pieces - i);
+        while (n > 1 && f->pieces[n - 1].to - f->pieces[0].from > AHEAD_BYTES)
+            n--;
         err = pfs_parallel(n, n, fetch_one, f);
         for (unsigned k = 0; k < n && !err; k++)
             err = write_one(f, k, log);
+        for (unsigned k = AHEAD_BYTES / PFS_SEGMENT_SIZE; k < n; k++)
+            pfs_buf_release(&f->raw[k]); /* or each of them would grow to a whole segment */
     }
     return err ? err : pfs_rawlog_sync(log, pfs_rawlog_end(log));
 }

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/parallel.h"
 #include "base/path.h"
 #include "base/waiting.h"
 #include "fs/layout/fetch.h"
@@ -24,10 +25,50 @@
 
 /* --- the directory ---------------------------------------------------------------------------- */
 
+/* The check takes five round trips, so the volumes of a bucket share its result. */
+static int check_store(struct pfs_remote *r, const struct pfs_obj_call *call)
+{
+    struct pfs_remote_shared *shared = r->config.shared;
+    int err;
+
+    if (shared && shared->checked_ns) {
+        r->home.checked_place = r->store->place;
+        r->home.checked_ns = shared->checked_ns;
+    }
+    err = pfs_home_check_store(&r->home, r->store, call);
+    if (!err && shared)
+        shared->checked_ns = r->home.checked_ns;
+    return err;
+}
+
+/* What a machine needs first of a volume. A writer's further steps only save time: claiming the root
+ * repeats one that has failed, and reports its error. */
+enum first_step { FETCH_FILES, CHECK_STORE, FETCH_MEMBERS, FIRST_STEPS };
+
+struct first_steps {
+    struct pfs_remote *r;
+    struct pfs_io *io;
+};
+
+static int take_first_step(void *ctx, unsigned step)
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    const struct first_steps *first = ctx;
+    struct pfs_remote *r = first->r;
+
+    if (step == FETCH_FILES)
+        return pfs_fetch_volume(r->store, &call, &r->root, first->io);
+    if (step == CHECK_STORE)
+        (void)!check_store(r, &call);
+    else
+        (void)!pfs_remote_members(r, (uint8_t[16]){0}, &(struct pfs_members){0});
+    return 0;
+}
+
 /* Create the volume's files in an empty directory. */
 static int make_volume(struct pfs_remote *r)
 {
-    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    const unsigned steps = r->config.readonly || !r->config.mount ? 1 : FIRST_STEPS;
     struct pfs_io *io;
     int lock_fd, err = pfs_volume_dir_begin(r->dir, &io, &lock_fd);
 
@@ -40,7 +81,7 @@ static int make_volume(struct pfs_remote *r)
     if (err == PFS_EEXIST)
         err = 0;
     if (!err)
-        err = pfs_fetch_volume(r->store, &call, &r->root, io);
+        err = pfs_parallel(steps, steps, take_first_step, &(struct first_steps){r, io});
     r->fresh = !err;
     close(lock_fd);
     io->ops->destroy(io);
@@ -157,22 +198,6 @@ static bool wait_for_writer(const struct pfs_remote *r, uint64_t began_ns)
     nanosleep(&(struct timespec){.tv_nsec = ASK_NS}, NULL);
     pfs_waiting_over();
     return true;
-}
-
-/* The check takes seven requests, so the volumes of a bucket share its result. */
-static int check_store(struct pfs_remote *r, const struct pfs_obj_call *call)
-{
-    struct pfs_remote_shared *shared = r->config.shared;
-    int err;
-
-    if (shared && shared->checked_ns) {
-        r->home.checked_place = r->store->place;
-        r->home.checked_ns = shared->checked_ns;
-    }
-    err = pfs_home_check_store(&r->home, r->store, call);
-    if (!err && shared)
-        shared->checked_ns = r->home.checked_ns;
-    return err;
 }
 
 /* An owner that hands over goes on uploading until its successor has the root. */

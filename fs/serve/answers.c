@@ -77,6 +77,7 @@ static int pages(struct pfs_store *s, const struct pfs_call *c, struct pfs_buf *
 
     if (key.type != PFS_KEY_PAGE || c->count > (chosen ? 64 : PFS_CALL_PAGES_MAX))
         return pfs_fail(PFS_EINVAL, "a call for something other than pages, or for too many");
+    pfs_store_expect_pages(s, key.a, key.b, c->count, UINT64_MAX, c->lsn);
     for (uint32_t i = 0; i < c->count && !err; i++, key.b++)
         if (!chosen || c->to.a >> i & 1)
             err = add_page(s, &key, c->lsn, answer);

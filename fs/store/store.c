@@ -97,6 +97,7 @@ static void destroy(struct pfs_store *s)
     pthread_mutex_destroy(&s->compact_mu);
     pthread_mutex_destroy(&s->upload.mu);
     pthread_mutex_destroy(&s->stall_mu);
+    pthread_mutex_destroy(&s->scans.mu);
     pthread_cond_destroy(&s->stall_over);
     free(s->frozen);
     free(s->runs);
@@ -121,6 +122,7 @@ static void init_locks(struct pfs_store *s)
     pthread_mutex_init(&s->compact_mu, NULL);
     pthread_mutex_init(&s->upload.mu, NULL);
     pthread_mutex_init(&s->stall_mu, NULL);
+    pthread_mutex_init(&s->scans.mu, NULL);
     pthread_cond_init(&s->stall_over, NULL);
 }
 
@@ -195,6 +197,7 @@ int pfs_store_view_open(struct pfs_store *parent, pfs_lsn lsn, struct pfs_store 
                                           .fork = lsn,
                                           .start = lsn,
                                           .liveness = parent->config.liveness,
+                                          .remote_io = parent->config.remote_io,
                                           .cache = parent->cache};
     memcpy(s->config.uuid, parent->config.uuid, sizeof(s->config.uuid));
     s->role = PFS_STORE_READER;

@@ -90,6 +90,8 @@ struct pfs_store_config {
     /* Borrowed: object storage as files, including layers (pfs_manifest_object_name()). Layers
      * without a local file are read from there. NULL: all layers are local. */
     struct pfs_io *remote_io;
+    /* At the first lookup, prefetch from `remote_io` what a server's start will need. */
+    bool prefetches_start;
     struct pfs_reserve *reserve; /* borrowed: keeps some disk space free; NULL: none */
     /* Borrowed: a pageserver that has the layers of the branch and its ancestors, and creates them
      * from the committed journal. Then `parent` is NULL, and `dir` contains only the journal, or
@@ -235,6 +237,12 @@ int pfs_store_read_page(struct pfs_store *store, uint64_t ino, uint64_t block, p
 int pfs_store_sweep_page(struct pfs_store *store, uint64_t ino, uint64_t first, uint64_t block,
                          pfs_lsn lsn, void *page,
                          struct pfs_page_version *version_out) PFS_MUST_USE;
+
+/* Announce that the pages [first, first + n) of a file are about to be read. If they are many, or
+ * continue a scan, they and the following pages below `end` are prefetched from object storage.
+ * Never waits for that storage. Threads: any. */
+void pfs_store_expect_pages(struct pfs_store *store, uint64_t ino, uint64_t first, uint64_t n,
+                            uint64_t end, pfs_lsn lsn);
 
 /* Read the newest version of a page, to journal the next one as a delta. Never waits for a busy
  * disk or the network (base/blocking.h). Returns false if the read would have to wait, if it fails,

@@ -21,6 +21,7 @@
 
 #include "base/workers.h"
 #include "fs/store/layer/block_cache.h"
+#include "fs/store/file_scans.h"
 #include "fs/store/manifest.h"
 #include "fs/store/marks/marks.h"
 #include "fs/store/merge/low_priority.h"
@@ -165,6 +166,9 @@ struct pfs_store {
     uint64_t stamped_layout;
 
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
+
+    struct pfs_file_scans scans;   /* of this store's readers, whichever ancestor has the pages */
+    atomic_bool has_prefetched_start;
 
     _Atomic uint64_t touched[PFS_TOUCHED_MAX];
     /* Guarded by flush_mu: for each holder, the LSN from which the journal is retained. */

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "fs/store/delta.h"
+#include "fs/store/layer/layer_prefetch.h"
 #include "fs/store/merge/kept_versions.h"
 #include "fs/store/merge/read_debt.h"
 #include "fs/store/store_impl.h"
@@ -134,6 +135,9 @@ static int find_here(struct pfs_walk *w, const struct pfs_key *key, pfs_lsn lsn,
     for (unsigned i = 0; i < sources->n_memtables; i++)
         if (found_in_memtable(pfs_memtable_seek(sources->memtables[i]->mt, key, lsn), key, f))
             return 0;
+    if (w->store->config.prefetches_start && !w->store->has_prefetched_start &&
+        !pfs_is_impatient() && !atomic_exchange(&w->store->has_prefetched_start, true))
+        pfs_runs_prefetch_start(sources->runs, sources->n_runs);
     layers = sources->layers;
     lsn = pfs_max64(lsn, w->served_lsn);
     err =

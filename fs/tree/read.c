@@ -53,6 +53,10 @@ static int read_state(struct pfs_tree *tree, const struct pfs_read_state *state,
 
     if (len >= SLOW_BYTES)
         pfs_blocking();
+    if (len > 0)
+        pfs_store_expect_pages(tree->store, state->ino, first,
+                               (off + len - 1) / tree->page_size + 1 - first,
+                               (state->size - 1) / tree->page_size + 1, state->lsn);
     while (len > 0 && !err) {
         size_t part = (size_t)pfs_min64(len, tree->page_size - off % tree->page_size);
 

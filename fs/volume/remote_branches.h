@@ -16,6 +16,7 @@ struct pfs_warmed {
 struct pfs_remote_branches {
     /* Reads layers from the store, by their object names (manifest.h); read-only. */
     struct pfs_io *io;
+    bool prefetches_start; /* for the stores of its branches (store.h) */
     bool had_unsent; /* the previous mount on this machine stopped before everything was uploaded */
     /* Create the local directory (config->dir below config->io) of a branch that was opened before:
      * its journal, then its manifest. Durable on return. A directory without a manifest is

@@ -184,6 +184,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     if (vol->config.remote_branches) {
         config->await_upload = pfs_mirror_await_upload;
         config->remote_io = vol->config.remote_branches->io;
+        config->prefetches_start = vol->config.remote_branches->prefetches_start;
         config->uploaded = vol->config.remote_branches->has(vol->config.remote_branches, ref->id);
         if (vol->role->writes) /* others upload the journal */
             config->hold = pfs_max64(

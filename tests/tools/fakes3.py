@@ -60,8 +60,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         for name, value in headers.items():
             self.send_header(name.replace("_", "-"), str(value))
         self.end_headers()
-        if self.command != "HEAD":
-            self.wfile.write(body)
+        self.body = b"" if self.command == "HEAD" else body  # sent without the lock
         print(self.command, self.path, status, flush=True)
 
     def serve(self):
@@ -86,6 +85,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             headers = {"x-amz-bucket-region": REGION} if self.bucket in ("elsewhere", "moved") else {}
             silent = self.bucket == "nameless" and refusal.status == 412
             self.answer(refusal.status, b"" if silent else refusal.body.encode(), **headers)
+        self.wfile.write(self.body)
 
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = serve
 
@@ -155,7 +155,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         first, last = int(part[1]), min(int(part[2] or len(data)), len(data) - 1)
         if first >= len(data):
             raise Refusal(416, "InvalidRange")
-        self.answer(206, data[first : last + 1], Content_Range=f"bytes {first}-{last}/{len(data)}", **headers)
+        body = memoryview(data)[first : last + 1]
+        self.answer(206, body, Content_Range=f"bytes {first}-{last}/{len(data)}", **headers)
 
     object_head = object_get
 
@@ -187,4 +188,5 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
+http.server.ThreadingHTTPServer.request_queue_size = 128  # many clients connect at once
 http.server.ThreadingHTTPServer((ADDRESS, int(sys.argv[1])), Handler).serve_forever()

@@ -1,11 +1,11 @@
 /* A network with a delay, for kernels without netem: a relay that passes everything on after a
  * while.
  *
- *     slowwire MICROSECONDS PORT:TARGET...
+ *     slowwire MICROSECONDS[,MB_PER_SECOND] PORT:TARGET...
  *
  * It listens at each PORT of 127.0.0.1, and connects to TARGET: a port there, or a socket's path.
- * Bytes arrive that much
- * later in each direction; as many as fit into QUEUE chunks are under way. Prints "ready". */
+ * Bytes arrive that much later in each direction, and at most at that rate on each connection. As
+ * many as fit into QUEUE chunks are under way. Prints "ready". */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
@@ -21,12 +21,14 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 
 #define QUEUE 64
 #define CHUNK 65536
 
 static uint64_t delay_ns;
+static uint64_t mb_per_s; /* 0: no limit */
 
 struct chunk {
     uint64_t due_ns;
@@ -39,6 +41,7 @@ struct wire {
     int from, to;
     atomic_uint *users; /* of the two sockets: this direction and the other one */
     unsigned first, n;  /* of the chunks that are under way */
+    uint64_t last_due_ns;
     struct chunk chunks[QUEUE];
 };
 
@@ -70,6 +73,9 @@ static int take(struct wire *w)
         return -1;
     c->len = (size_t)n;
     c->due_ns = pfs_mono_ns() + delay_ns;
+    if (mb_per_s)
+        c->due_ns = pfs_max64(c->due_ns, w->last_due_ns) + c->len * 1000 / mb_per_s;
+    w->last_due_ns = c->due_ns;
     w->n++;
     return 0;
 }
@@ -195,12 +201,14 @@ int main(int argc, char **argv)
     struct pollfd *fds = calloc((size_t)argc, sizeof(*fds));
     const char **targets = calloc((size_t)argc, sizeof(*targets));
     const int n = argc - 2;
+    char *rate;
 
     if (n < 1 || !fds || !targets) {
-        fprintf(stderr, "Usage: slowwire MICROSECONDS PORT:TARGET...\n");
+        fprintf(stderr, "Usage: slowwire MICROSECONDS[,MB_PER_SECOND] PORT:TARGET...\n");
         return 2;
     }
-    delay_ns = strtoull(argv[1], NULL, 10) * 1000;
+    delay_ns = strtoull(argv[1], &rate, 10) * 1000;
+    mb_per_s = *rate == ',' ? strtoull(rate + 1, NULL, 10) : 0;
     for (int i = 0; i < n; i++) {
         const char *colon = strchr(argv[i + 2], ':');
 

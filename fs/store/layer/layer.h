@@ -157,8 +157,17 @@ bool pfs_layer_may_have(struct pfs_layer *layer, const struct pfs_key *key);
 bool pfs_layer_is_worth_a_seek(struct pfs_layer *layer, const struct pfs_key *key);
 void pfs_layer_note_miss(struct pfs_layer *layer);
 
+/* A reader that goes through a layer's object in order (layer_prefetch.c). Initialize with
+ * zeros. */
+struct pfs_layer_reader {
+    uint64_t next;       /* the offset after its last read */
+    uint64_t read_bytes; /* in order, up to `next` */
+    uint64_t announced;  /* it has had the object prefetched up to this offset */
+};
+
 /* A buffer for read-ahead from an object. A zeroed struct is empty. */
 struct pfs_layer_ahead {
+    struct pfs_layer_reader reader;
     unsigned char *bytes;
     uint64_t offset, len; /* position in the object */
     uint64_t cap;
@@ -193,7 +202,7 @@ struct pfs_layer_cursor {
     const struct pfs_key *last;
     pfs_lsn run_from, run_to;
     bool in_damage; /* `at` comes from a damaged block */
-    struct pfs_layer_ahead ahead;
+    struct pfs_layer_ahead ahead; /* without `uncached`, only its reader is used */
     struct pfs_version at; /* at.data is borrowed until the cursor moves or is released */
 };
 

@@ -95,9 +95,11 @@ int pfs_layer_pread(struct pfs_layer *layer, struct pfs_pooled_file *copy,
         return pread_copy(layer, copy, buf, len, offset);
     if (offset < ahead->offset || offset + len > ahead->offset + ahead->len) {
         const uint64_t left = layer->info.size_bytes - offset;
-        int err = pfs_layer_ahead_fill(layer, ahead, pfs_max64(len, pfs_min64(left, AHEAD_BYTES)),
-                                       offset);
+        const uint64_t fill = pfs_max64(len, pfs_min64(left, AHEAD_BYTES));
+        int err;
 
+        pfs_layer_note_read(layer, &ahead->reader, offset, fill);
+        err = pfs_layer_ahead_fill(layer, ahead, fill, offset);
         if (err == PFS_ECORRUPT) /* what doesn't decrypt may lie behind these bytes */
             return pread_copy(layer, copy, buf, len, offset);
         if (err)

@@ -175,6 +175,9 @@ static int to_next_slice(struct pfs_layer_cursor *cur)
 
     if (err || !cur->block)
         return err;
+    if (!cur->next_slice && !cur->uncached && cur->layer->away)
+        pfs_layer_note_read(cur->layer, &cur->ahead.reader, entry_of(cur)->offset,
+                            pfs_layer_stored_len(entry_of(cur)));
     err = enter_slice(cur, NULL);
     if (!err)
         stand_at(cur, 0);

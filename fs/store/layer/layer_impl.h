@@ -119,7 +119,11 @@ int pfs_layer_pin(struct pfs_layer *layer) PFS_MUST_USE;
 /* Like pfs_layer_pin(), for a point lookup: only the footer and the outline are guaranteed to be in
  * memory. Parts that are in memory, or are loaded meanwhile, also stay until pfs_layer_unpin(). */
 int pfs_layer_hold(struct pfs_layer *layer) PFS_MUST_USE;
+/* Like pfs_layer_hold(), but returns false instead of waiting for the store or another thread. */
+bool pfs_layer_try_hold(struct pfs_layer *layer) PFS_MUST_USE;
 void pfs_layer_unpin(struct pfs_layer *layer);
+/* An estimate of how many bytes at the end contain index, filter and footer. */
+uint64_t pfs_layer_tail_bytes(const struct pfs_layer_info *info);
 
 /* Decode n entries of the index, whose first block is at `offset`, and append a sentinel.
  * Errors: PFS_ECORRUPT. */
@@ -137,6 +141,10 @@ int pfs_layer_need_entry(struct pfs_layer *layer, uint32_t block_no) PFS_MUST_US
 /* Find the block that has the first version at or after (key, lsn), or the block before that. */
 int pfs_layer_find_block(struct pfs_layer *layer, const struct pfs_key *key, pfs_lsn lsn,
                          uint32_t *out) PFS_MUST_USE;
+/* The offsets [*from, *to) of the blocks that may have the keys [first, last]. Reads nothing: if the
+ * whole index isn't in memory, the range is widened to whole pieces. */
+void pfs_layer_find_range(const struct pfs_layer *layer, const struct pfs_key *first,
+                          const struct pfs_key *last, uint64_t *from, uint64_t *to);
 /* Decompress the dictionaries from their zstd frames into a new part (layer_indexes.h). *out is
  * NULL after an error. */
 int pfs_layer_unpack_dictionaries(const struct pfs_layer *layer, const unsigned char *frames,
@@ -197,6 +205,13 @@ void pfs_layer_ahead_release(struct pfs_layer_ahead *ahead);
  * copies. */
 int pfs_layer_read_tail(struct pfs_layer *layer, struct pfs_layer_ahead *ahead, void *index,
                         void *filter) PFS_MUST_USE;
+
+/* --- layer_prefetch.c ------------------------------------------------------------------------- */
+
+/* A reader is about to read this range of the object. If it keeps reading in order, prefetch what
+ * follows. */
+void pfs_layer_note_read(struct pfs_layer *layer, struct pfs_layer_reader *reader, uint64_t offset,
+                         uint64_t len);
 
 /* --- damage ----------------------------------------------------------------------------------- */
 

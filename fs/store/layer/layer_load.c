@@ -37,10 +37,9 @@ static int check_expected(const char *name, const struct pfs_layer_info *is,
                     name, (unsigned long long)(is->size_bytes - PFS_LAYER_FOOTER_BYTES), what);
 }
 
-/* Estimate how many bytes at the end contain index, filter and footer. Blocks are two thirds
- * full, except with large values, and there are no more keys than entries. A wrong estimate
- * costs another request. */
-static uint64_t tail_bytes(const struct pfs_layer_info *info)
+/* Blocks are two thirds full, except with large values, and there are no more keys than entries. A
+ * wrong estimate costs another request. */
+uint64_t pfs_layer_tail_bytes(const struct pfs_layer_info *info)
 {
     const uint64_t blocks = info->raw_bytes / PFS_LAYER_BLOCK_TARGET * 3 / 2;
     const uint64_t len = blocks * PFS_LAYER_INDEX_ENTRY_BYTES + pfs_bloom_bytes(info->entries) +
@@ -64,7 +63,7 @@ static int read_footer(struct pfs_layer *layer, struct pfs_pooled_file *copy,
         return pfs_fail(PFS_ECORRUPT, "%s: truncated at offset %llu: too short for a layer",
                         copy->name, (unsigned long long)size);
     if (copy == &layer->object_file) {
-        const uint64_t len = tail_bytes(&layer->info);
+        const uint64_t len = pfs_layer_tail_bytes(&layer->info);
 
         err = pfs_layer_ahead_fill(layer, ahead, len, size - len);
     }
@@ -79,7 +78,7 @@ static int read_footer(struct pfs_layer *layer, struct pfs_pooled_file *copy,
 
 static int take_footer(struct pfs_layer *layer, struct pfs_pooled_file *copy, void *ahead)
 {
-    const uint64_t size = layer->info.size_bytes, len = tail_bytes(&layer->info);
+    const uint64_t size = layer->info.size_bytes, len = pfs_layer_tail_bytes(&layer->info);
     int err = read_footer(layer, copy, ahead);
 
     if (err == PFS_ECORRUPT && pfs_layer_distrust(layer, copy, ahead, size - len, len))
@@ -275,6 +274,33 @@ int pfs_layer_pin(struct pfs_layer *layer)
 int pfs_layer_hold(struct pfs_layer *layer)
 {
     return pin(layer, false);
+}
+
+/* Damage is left to the readers that need the layer. */
+static void load_if_at_hand(struct pfs_layer *layer)
+{
+    struct pfs_layer_ahead ahead = {0};
+
+    assert(!pfs_is_impatient());
+    pfs_impatient(true);
+    if (!layer->outline && !read_footer(layer, &layer->object_file, &ahead) &&
+        !read_index_and_filter(layer, &ahead))
+        layer->loaded = true;
+    pfs_impatient(false);
+    pfs_layer_ahead_release(&ahead);
+}
+
+bool pfs_layer_try_hold(struct pfs_layer *layer)
+{
+    layer->pins++;
+    if (!layer->loaded && pthread_mutex_trylock(&layer->load_mu) == 0) {
+        load_if_at_hand(layer);
+        pthread_mutex_unlock(&layer->load_mu);
+    }
+    if (layer->loaded)
+        return true;
+    pfs_layer_unpin(layer);
+    return false;
 }
 
 void pfs_layer_unpin(struct pfs_layer *layer)

@@ -169,6 +169,16 @@ int pfs_layer_find_block(struct pfs_layer *layer, const struct pfs_key *key, pfs
     return err;
 }
 
+void pfs_layer_find_range(const struct pfs_layer *layer, const struct pfs_key *first,
+                          const struct pfs_key *last, uint64_t *from, uint64_t *to)
+{
+    const struct pfs_layer_index *index = layer->index, *entries = index ? index : layer->outline;
+    const uint32_t n = index ? layer->footer.blocks : pfs_layer_pieces(layer);
+
+    *from = entries[search(entries, n, first, PFS_LSN_MAX)].offset;
+    *to = n ? entries[search(entries, n, last, 0) + 1].offset : *from;
+}
+
 /* --- the dictionaries ------------------------------------------------------------------------- */
 
 int pfs_layer_unpack_dictionaries(const struct pfs_layer *layer, const unsigned char *frames,

@@ -116,7 +116,6 @@ static int scan(const struct pfs_layers *layers, pfs_lsn from, pfs_lsn to,
     const struct in_runs *l = (const struct in_runs *)layers;
     int err = 0;
 
-    (void)last;
     for (unsigned i = 0; i < l->n && !err; i++) {
         struct run_stream *s;
 
@@ -127,6 +126,7 @@ static int scan(const struct pfs_layers *layers, pfs_lsn from, pfs_lsn to,
             return pfs_fail(PFS_ENOMEM, "out of memory");
         s->base.ops = &ops;
         pfs_run_cursor_init(&s->cursor, l->runs[i], false);
+        s->cursor.limit = *last;
         err = add(ctx, &s->base);
     }
     return err;

@@ -30,8 +30,7 @@ void pfs_run_put(struct pfs_run *run)
     free(run);
 }
 
-/* Index of the first layer that doesn't end before the key. */
-static unsigned find(const struct pfs_run *run, const struct pfs_key *key)
+unsigned pfs_run_seek(const struct pfs_run *run, const struct pfs_key *key)
 {
     unsigned low = 0, high = run->n;
 
@@ -48,7 +47,7 @@ static unsigned find(const struct pfs_run *run, const struct pfs_key *key)
 
 const struct pfs_run_layer *pfs_run_layer_of(const struct pfs_run *run, const struct pfs_key *key)
 {
-    const unsigned i = find(run, key);
+    const unsigned i = pfs_run_seek(run, key);
 
     return i < run->n && pfs_key_cmp(&run->layers[i].first, key) <= 0 ? &run->layers[i] : NULL;
 }
@@ -63,7 +62,7 @@ struct pfs_layer *pfs_run_find(const struct pfs_run *run, const struct pfs_key *
 int pfs_run_has_keys(const struct pfs_run *run, const struct pfs_key *first,
                      const struct pfs_key *end, bool *out)
 {
-    const unsigned i = find(run, first);
+    const unsigned i = pfs_run_seek(run, first);
     struct pfs_run_cursor cur;
     int err;
 
@@ -106,6 +105,8 @@ static int seek_from(struct pfs_run_cursor *cur, unsigned i, const struct pfs_ke
     for (; i < cur->run->n && !err && !cur->in.valid; i++) {
         struct pfs_layer *layer = cur->run->layers[i].layer;
 
+        if (cur->limit.type && pfs_key_cmp(&cur->run->layers[i].first, &cur->limit) > 0)
+            break;
         if (cur->in.layer != layer) {
             pfs_layer_cursor_release(&cur->in);
             pfs_layer_cursor_init(&cur->in, layer);
@@ -123,7 +124,7 @@ static int seek_from(struct pfs_run_cursor *cur, unsigned i, const struct pfs_ke
 
 int pfs_run_cursor_seek(struct pfs_run_cursor *cur, const struct pfs_key *key, pfs_lsn lsn)
 {
-    return seek_from(cur, find(cur->run, key), key, lsn);
+    return seek_from(cur, pfs_run_seek(cur->run, key), key, lsn);
 }
 
 int pfs_run_cursor_next(struct pfs_run_cursor *cur)

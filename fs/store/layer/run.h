@@ -34,6 +34,8 @@ struct pfs_run *pfs_run_get(struct pfs_run *run); /* takes a reference */
 /* Drops a reference; the last one closes the layers. */
 void pfs_run_put(struct pfs_run *run);
 
+/* The index of the first layer that doesn't end before the key; run->n if there is none. */
+unsigned pfs_run_seek(const struct pfs_run *run, const struct pfs_key *key);
 /* The only layer that may have the key, or NULL. */
 const struct pfs_run_layer *pfs_run_layer_of(const struct pfs_run *run, const struct pfs_key *key);
 struct pfs_layer *pfs_run_find(const struct pfs_run *run, const struct pfs_key *key);
@@ -53,6 +55,9 @@ struct pfs_run_cursor {
     unsigned i;                /* index of the layer that `in` is in */
     bool uncached;
     const struct pfs_extents *extents; /* for `in`; may be set before the first seek */
+    /* May be set before the first seek: layers that begin after this key aren't entered, since that
+     * may take requests. Type 0: there is no such limit. */
+    struct pfs_key limit;
     struct pfs_layer_cursor in;
 };
 

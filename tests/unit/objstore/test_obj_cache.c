@@ -157,10 +157,10 @@ static void test_obj_cache__forgets_what_it_is_told_to(void **state)
 
     assert_true(put(f->cache, 1));
     assert_true(put(f->cache, 2));
-    assert_int_equal(pfs_obj_cache_expect(f->cache, &key), PFS_OBJ_CHUNK);
+    assert_int_equal(pfs_obj_cache_parts(f->cache, &key, true), 0xffff);
     pfs_obj_cache_drop(f->cache, &key);
     pfs_obj_cache_drop(f->cache, &key);
-    assert_int_equal(pfs_obj_cache_expect(f->cache, &key), 0);
+    assert_int_equal(pfs_obj_cache_parts(f->cache, &key, true), 0);
     assert_false(get(f->cache, 1, 0, 1));
     assert_true(get(f->cache, 2, 0, 1));
 }
