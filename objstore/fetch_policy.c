@@ -25,21 +25,23 @@ static void blend(_Atomic uint64_t *estimate, uint64_t sample)
         *estimate = old + pfs_min64(sample - old, old) / WORSE_FRACTION;
 }
 
-void pfs_fetch_cost_note(struct pfs_fetch_cost *cost, uint64_t len_bytes, uint64_t took_ns)
+void pfs_fetch_cost_note(struct pfs_fetch_cost *cost, uint64_t len_bytes, uint64_t took_ns,
+ unsigned others)
 {
     const uint64_t latency_ns = cost->latency_ns;
 
     if (len_bytes <= SMALL_BYTES)
         blend(&cost->latency_ns, took_ns);
     else if (len_bytes >= MIB && latency_ns > 0 && took_ns > latency_ns)
-        blend(&cost->ns_per_mib, (took_ns - latency_ns) * 1024 / (len_bytes / 1024));
+        blend(&cost->ns_per_mib, (took_ns - latency_ns) / (others + 1) * 1024 / (len_bytes / 1024));
 }
 
-uint64_t pfs_fetch_cost_ns(const struct pfs_fetch_cost *cost, uint64_t len_bytes)
+uint64_t pfs_fetch_cost_ns(const struct pfs_fetch_cost *cost, uint64_t len_bytes, unsigned others)
 {
-    const uint64_t ns_per_mib = cost->ns_per_mib;
+    const uint64_t measured = cost->ns_per_mib;
+    const uint64_t ns_per_mib = measured ? measured * (others + 1) : ASSUMED_NS_MIB;
 
-    return cost->latency_ns + (ns_per_mib ? ns_per_mib : ASSUMED_NS_MIB) * (len_bytes / 1024) / 1024;
+    return cost->latency_ns + ns_per_mib * (len_bytes / 1024) / 1024;
 }
 
 /* --- guesses ---------------------------------------------------------------------------------- */
@@ -59,7 +61,7 @@ bool pfs_fetch_account_miss(struct pfs_fetch_account *account, const struct pfs_
     const uint32_t before = (old & ~COUNT_MASK) == tag ? old & COUNT_MASK : 0;
     const uint32_t misses = (uint32_t)pfs_min64(before + 1, COUNT_MASK);
     const bool buys = pfs_fetch_account_may_guess(account) &&
-                      misses * cost->latency_ns >= pfs_fetch_cost_ns(cost, PFS_FETCH_REGION_BYTES);
+                      misses * cost->latency_ns >= pfs_fetch_cost_ns(cost, PFS_FETCH_REGION_BYTES, 0);
 
     *slot = tag | (buys ? 0 : misses);
     return buys;

@@ -28,13 +28,14 @@
 /* What a store's requests cost, estimated from its answers. Initialize with zeros. */
 struct pfs_fetch_cost {
     _Atomic uint64_t latency_ns; /* of a small request; 0: not known yet */
-    _Atomic uint64_t ns_per_mib; /* what a large request takes beyond that; 0: not known yet */
+    _Atomic uint64_t ns_per_mib; /* for how long a MiB occupies the network; 0: not known yet */
 };
 
-/* Record a successful request. */
-void pfs_fetch_cost_note(struct pfs_fetch_cost *cost, uint64_t len_bytes, uint64_t took_ns);
-/* The expected duration of a request. */
-uint64_t pfs_fetch_cost_ns(const struct pfs_fetch_cost *cost, uint64_t len_bytes);
+/* Record a successful request, which has shared the network with `others`. */
+void pfs_fetch_cost_note(struct pfs_fetch_cost *cost, uint64_t len_bytes, uint64_t took_ns,
+                         unsigned others);
+/* The expected duration of a request beside `others`. */
+uint64_t pfs_fetch_cost_ns(const struct pfs_fetch_cost *cost, uint64_t len_bytes, unsigned others);
 
 /* The guesses of all stores that share one cache. */
 struct pfs_fetch_account {

@@ -89,6 +89,7 @@ struct pfs_obj_io {
     struct pfs_obj_cache *cache; /* or NULL */
     struct pfs_fetch_account *account; /* the cache's; or NULL */
     struct pfs_fetch_cost cost;
+    atomic_uint long_requests; /* under way, and longer than a lookup's */
     _Atomic uint64_t hits, requests, fetched_bytes, ahead_bytes, read_bytes;
     struct pfs_workers *workers;
     struct pfs_obj_memory *memory; /* or NULL */

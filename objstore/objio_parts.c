@@ -186,7 +186,7 @@ static struct pfs_objio_part *begin(struct pfs_obj_io *io, const char *name,
     part->ahead = ahead;
     part->users = 1;
     part->at_ns = pfs_mono_coarse_ns();
-    part->due_ns = pfs_mono_ns() + pfs_fetch_cost_ns(&io->cost, (uint64_t)n * PFS_OBJ_CHUNK);
+    part->due_ns = pfs_mono_ns() + pfs_fetch_cost_ns(&io->cost, (uint64_t)n * PFS_OBJ_CHUNK, io->long_requests);
     pfs_buf_init(&part->data, (size_t)n * PFS_OBJ_CHUNK);
     snprintf(part->name, sizeof(part->name), "%s", name);
     list_add(io, part);
@@ -360,6 +360,8 @@ static int get(struct pfs_obj_io *io, struct pfs_objio_part *part)
     const struct pfs_obj_call call = {.cancel = &io->canceled};
     const uint64_t len = (uint64_t)chunks_of(&part->range) * PFS_OBJ_CHUNK;
     const uint64_t began_ns = pfs_mono_ns();
+    const unsigned is_long = chunks_of(&part->range) > SHORT_CHUNKS;
+    unsigned others; /* the sum of two counts: at the beginning and at the end */
     int err;
 
     if (len == PART_BYTES_MAX)
@@ -368,11 +370,13 @@ static int get(struct pfs_obj_io *io, struct pfs_objio_part *part)
     if (err)
         return err;
     io->requests++;
+    others = atomic_fetch_add(&io->long_requests, is_long);
     err = pfs_obj_get(io->store, &call, part->name, part->range.first * PFS_OBJ_CHUNK, len,
                       &part->data, NULL);
+    others += atomic_fetch_sub(&io->long_requests, is_long) - is_long;
     if (err)
         return err;
-    pfs_fetch_cost_note(&io->cost, part->data.len, pfs_mono_ns() - began_ns);
+    pfs_fetch_cost_note(&io->cost, part->data.len, pfs_mono_ns() - began_ns, others / 2);
     io->fetched_bytes += part->data.len;
     if (part->ahead)
         io->ahead_bytes += part->data.len;
