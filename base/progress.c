@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/human_text.h"
 
@@ -59,12 +60,15 @@ void pfs_progress_count(struct pfs_progress *p, uint64_t done, uint64_t total, c
                       things, time_left(p, done, total).s);
 }
 
+bool pfs_progress_is_waiting_due(const struct pfs_progress *p)
+{
+    return p->on && pfs_mono_ns() >= pfs_max64(p->began_ns + LONG_NS, p->next_ns);
+}
+
 void pfs_progress_waiting(struct pfs_progress *p, const char *what)
 {
-    const uint64_t ns = pfs_mono_ns() - p->began_ns;
-
-    if (ns >= LONG_NS)
-        pfs_progress_show(p, "waiting for %s, %s", what, pfs_rough_span(ns).s);
+    if (pfs_progress_is_waiting_due(p))
+        pfs_progress_show(p, "waiting for %s, %s", what, pfs_rough_span(pfs_mono_ns() - p->began_ns).s);
 }
 
 void pfs_progress_clear(struct pfs_progress *p)

@@ -26,6 +26,8 @@ void pfs_progress_bytes(void *ctx, uint64_t done, uint64_t total);
 void pfs_progress_count(struct pfs_progress *p, uint64_t done, uint64_t total, const char *things);
 /* Show "waiting for WHAT, 5 s", except during the first few seconds. */
 void pfs_progress_waiting(struct pfs_progress *p, const char *what);
+/* Whether pfs_progress_waiting() would update the line now, so that WHAT is worth finding out. */
+bool pfs_progress_is_waiting_due(const struct pfs_progress *p);
 
 /* Remove the line. Call this at the end, and before printing anything else. */
 void pfs_progress_clear(struct pfs_progress *p);

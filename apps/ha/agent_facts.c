@@ -154,6 +154,18 @@ static void ask_about_commits(struct pfs_agent *a)
         pfs_agent_note_failure(a);
 }
 
+static void log_replay(struct pfs_agent *a)
+{
+    enum { EVERY_MS = 5000 };
+    struct pfs_path replay;
+
+    if (pfs_mono_ms() < a->replay_logged_ms + EVERY_MS ||
+        !pfs_pg_replay_say(&a->child.replay, a->child.pid, &replay))
+        return;
+    pfs_log_info("ha", "waiting for Postgres to %s", replay.s);
+    a->replay_logged_ms = pfs_mono_ms();
+}
+
 static enum pfs_server_role ask_server(struct pfs_agent *a)
 {
     const pfs_lsn replayed = a->progress.replayed;
@@ -164,8 +176,10 @@ static enum pfs_server_role ask_server(struct pfs_agent *a)
         probe_postmaster(a);
     if (!a->conn) {
         pfs_pg_server_inspect(a->ha->cluster.data, &a->server);
-        if (!a->server.ready)
+        if (!a->server.ready) {
+            log_replay(a);
             return PFS_SERVER_STARTING;
+        }
     }
     if ((!a->conn && pfs_pg_sql_open_local(&a->ha->cluster, &a->server, &a->conn)) ||
         pfs_pg_progress_read(a->conn, a->ha->cluster.data, &a->progress)) {

@@ -28,6 +28,7 @@ struct pfs_agent {
     uint32_t copied;             /* the last replica that this agent made */
 
     struct pfs_pg_child child;
+    uint64_t replay_logged_ms; /* when the progress of its recovery was last logged */
     struct pfs_pg_server server;
     struct pfs_pg_session *conn, *hold;
     uint64_t rejoin_ms; /* until then, conn keeps WAL for the other standbys; or 0 */

@@ -144,7 +144,7 @@ static int add_buffers(struct pfs_pg_instance *i)
     if (i->cluster->sandbox.is_token)
         i->recovery_bytes = 0;
     else
-        i->recovery_bytes = pfs_pg_recovery_prepare(i->cluster, i->budget_bytes);
+        i->recovery_bytes = pfs_pg_recovery_prepare(i->cluster, i->budget_bytes, &i->replay);
     return pfs_pg_settings_add(&i->settings, "shared_buffers=%uMB",
                                (unsigned)((PFS_PG_SMALL_BUFFERS + i->recovery_bytes) >> 20));
 }
@@ -162,6 +162,8 @@ static int add_settings(struct pfs_pg_instance *i)
         pfs_pg_allow_restore(s);
     if (!err && plan->small)
         err = add_buffers(i);
+    else if (!err && !c->sandbox.is_token)
+        (void)pfs_pg_recovery_prepare(c, pfs_pg_recovery_budget(), &i->replay);
     if (!err && plan->sized && !(err = pfs_pg_copy_memory(s, c)))
         err = pfs_pg_tuning_add_images(s, c, i->given);
     if (!err && i->spec.mode == PFS_PG_STANDBY)
@@ -309,6 +311,7 @@ int pfs_pg_instance_spawn(struct pfs_pg_instance *i, const char *log_dir, struct
     if (!err && (err = pfs_pg_isolated_port_start(c, &port, out->pid)))
         discard_server(out, SIGQUIT);
     pfs_pg_isolated_port_close(&port);
+    out->replay = i->replay;
     return err;
 }
 

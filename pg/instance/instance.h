@@ -35,6 +35,7 @@ struct pfs_pg_instance {
 
     bool has_plan;
     uint64_t budget_bytes; /* recovery_bytes as it was given */
+    struct pfs_pg_replay replay;
     struct pfs_pg_plan plan;
     struct pfs_pg_lazy_start lazy;
     struct pfs_pg_settings settings;    /* the server's command line */

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/cpu_limit.h"
+#include "base/progress.h"
 #include "fs/postgres/redo_pages.h"
 #include "pg/cluster/owner.h"
 #include "pg/policy/copy_settings.h"
@@ -26,6 +27,8 @@ struct redo_survey {
     bool is_canceled;
     uint64_t block_bytes, pages_max;
     struct pfs_redo_pages pages;
+    pfs_lsn wal_end;
+    struct pfs_progress progress;
     char open_name[64]; /* the file that is being prefetched */
     int fd;
 };
@@ -39,8 +42,10 @@ uint64_t pfs_pg_recovery_budget(void)
 
 static bool is_canceled(struct redo_survey *s)
 {
-    if (++s->steps % STEPS_PER_CHECK == 0)
+    if (++s->steps % STEPS_PER_CHECK == 0) {
         s->is_canceled |= pfs_is_canceled();
+        pfs_progress_waiting(&s->progress, "the WAL and the pages that Postgres needs to recover");
+    }
     return s->is_canceled;
 }
 
@@ -49,11 +54,15 @@ static int count_record(void *survey, const struct pfs_pg_record *record)
 {
     struct redo_survey *s = survey;
     struct pfs_pg_record_parts parts;
-    int err = pfs_pg_record_parts_decode(record, &parts);
+    int err;
 
+    s->wal_end = record->end;
+    if (s->pages.n_changed >= s->pages_max)
+        return is_canceled(s);
+    err = pfs_pg_record_parts_decode(record, &parts);
     for (unsigned i = 0; !err && i < parts.n_blocks; i++)
         err = pfs_redo_pages_add(&s->pages, &parts.blocks[i]);
-    return err || s->pages.n_changed >= s->pages_max || is_canceled(s);
+    return err || is_canceled(s);
 }
 
 /* Outside the server's sandbox, the link of a tablespace may lead to the original's files. */
@@ -79,24 +88,28 @@ static void prefetch(void *survey, const struct pfs_pg_file_id *file, uint32_t b
                             POSIX_FADV_WILLNEED);
 }
 
-uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes)
+uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes, struct pfs_pg_replay *replay)
 {
     struct redo_survey s = {.data = c->data, .fd = -1};
     struct pfs_pg_control control;
     uint64_t needed_bytes;
 
+    *replay = (struct pfs_pg_replay){0};
     if (pfs_pg_cluster_control(c, PFS_PG_CONTROL_ALL, &control) ||
         control.state == PFS_PG_SHUT_DOWN || !control.block_bytes)
         return 0;
     s.block_bytes = control.block_bytes;
     s.pages_max = (PFS_PG_SMALL_BUFFERS + budget_bytes) / s.block_bytes;
+    pfs_progress_start(&s.progress, true);
     pfs_pg_owner_begin(c);
     (void)!pfs_pg_wal_walk(pfs_path("%s/pg_wal", c->data).s, &control,
                            pfs_pg_control_timeline(&control), control.redo, count_record, &s);
     if (s.pages.n_read >= READS_MIN)
         (void)!pfs_redo_pages_each_run(&s.pages, prefetch, &s);
     pfs_pg_owner_end();
+    pfs_progress_clear(&s.progress);
     pfs_close_quietly(s.fd);
+    *replay = (struct pfs_pg_replay){control.redo, s.wal_end, control.shape.segment_bytes};
     needed_bytes = s.pages.n_changed * s.block_bytes;
     pfs_redo_pages_release(&s.pages);
     /* Half of the small buffers stays for maps, catalogs and the first queries. */

@@ -139,6 +139,7 @@ int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
     err = pfs_pg_owner_start(c, pfs_pg_server_stale_pid(c).s, &child);
     out->pid = child.pid;
     out->promotes = false;
+    out->replay = (struct pfs_pg_replay){0};
     if (err)
         close(out->log_fd);
     return err;
@@ -166,6 +167,18 @@ bool pfs_pg_server_is_ready(const char *data, const struct pfs_pg_child *child,
     return !is_old && out->pid == child->pid && out->ready;
 }
 
+static void show_start(const struct pfs_pg_child *child, struct pfs_progress *progress)
+{
+    struct pfs_path replay;
+
+    if (!pfs_progress_is_waiting_due(progress))
+        return;
+    if (pfs_pg_replay_say(&child->replay, child->pid, &replay))
+        pfs_progress_waiting(progress, pfs_path("Postgres to %s", replay.s).s);
+    else
+        pfs_progress_waiting(progress, "Postgres to start and recover");
+}
+
 static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
                     struct pfs_progress *progress, struct pfs_pg_server *out)
 {
@@ -191,7 +204,7 @@ static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *c
             return pfs_pg_startup_error(c, child, COLLECTOR_MS, "Postgres did not start; it said:");
         if (pfs_is_canceled())
             return 1;
-        pfs_progress_waiting(progress, "Postgres to start and recover");
+        show_start(child, progress);
         pfs_pg_pause();
     }
 }

@@ -17,6 +17,7 @@
 #include "pg/cluster/postmaster_files.h"
 #include "pg/cluster/server_settings.h"
 #include "pg/cluster/spec.h"
+#include "pg/process/replay_progress.h"
 
 struct pfs_pg_renewal_options;
 
@@ -49,6 +50,7 @@ struct pfs_pg_child {
     off_t log_start;      /* where this server's output begins */
     bool promotes;        /* pfs_pg_server_wait() promotes it, and waits for that */
     uint64_t old_file_ns; /* ctime of a postmaster.pid left from before the start; 0: none */
+    struct pfs_pg_replay replay; /* pfs_pg_server_wait() shows its progress */
 };
 
 /* Start a server in its own session as the cluster's owner. Its output is appended to
