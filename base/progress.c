@@ -68,7 +68,8 @@ bool pfs_progress_is_waiting_due(const struct pfs_progress *p)
 void pfs_progress_waiting(struct pfs_progress *p, const char *what)
 {
     if (pfs_progress_is_waiting_due(p))
-        pfs_progress_show(p, "waiting for %s, %s", what, pfs_rough_span(pfs_mono_ns() - p->began_ns).s);
+        pfs_progress_show(p, "waiting for %s, %s", what,
+                          pfs_rough_span(pfs_mono_ns() - p->began_ns).s);
 }
 
 void pfs_progress_clear(struct pfs_progress *p)

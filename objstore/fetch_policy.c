@@ -3,7 +3,6 @@
 #include "base/bytes.h"
 
 #define MIB             (UINT64_C(1) << 20)
-#define SMALL_BYTES     (UINT64_C(128) << 10)
 #define ASSUMED_NS_MIB  UINT64_C(10485760) /* 100 MB/s, as one connection to S3 has */
 #define COUNT_MASK      UINT32_C(0xff)
 #define BETTER_FRACTION 2
@@ -11,37 +10,44 @@
 
 /* --- the cost of requests --------------------------------------------------------------------- */
 
-/* Queues and busy CPUs only ever add time, so a fast answer says more than a slow one. */
-static void blend(_Atomic uint64_t *estimate, uint64_t sample)
+/* Queues and busy CPUs only ever add time, so a fast answer says more than a slow one. One request
+ * that hung counts for no more than twice the usual time. */
+static uint64_t blend(uint64_t old, uint64_t sample)
 {
-    const uint64_t old = *estimate;
-
-    sample = pfs_max64(sample, 1);
-    if (old == 0)
-        *estimate = sample;
-    else if (sample < old)
-        *estimate = old - (old - sample) / BETTER_FRACTION;
-    else /* one request that hung must not count for more than twice the usual time */
-        *estimate = old + pfs_min64(sample - old, old) / WORSE_FRACTION;
+    if (sample < old)
+        return old - (old - sample) / BETTER_FRACTION;
+    return old + pfs_min64(sample - old, old) / WORSE_FRACTION;
 }
 
-void pfs_fetch_cost_note(struct pfs_fetch_cost *cost, uint64_t len_bytes, uint64_t took_ns,
- unsigned others)
+static uint64_t ns_per_mib(const struct pfs_fetch_cost *cost)
+{
+    const uint64_t measured = cost->ns_per_mib;
+
+    return measured ? measured : ASSUMED_NS_MIB;
+}
+
+void pfs_fetch_cost_note_miss(struct pfs_fetch_cost *cost, uint64_t took_ns)
+{
+    const uint64_t old = cost->latency_ns;
+
+    cost->latency_ns = old ? blend(old, took_ns) : took_ns;
+}
+
+/* The estimate begins at the assumed rate, not at the first sample. A low estimate corrects itself,
+ * since it leads to more guesses, but a high one would prevent the samples that could lower it. */
+void pfs_fetch_cost_note_guess(struct pfs_fetch_cost *cost, uint64_t len_bytes, uint64_t took_ns,
+                               unsigned others)
 {
     const uint64_t latency_ns = cost->latency_ns;
 
-    if (len_bytes <= SMALL_BYTES)
-        blend(&cost->latency_ns, took_ns);
-    else if (len_bytes >= MIB && latency_ns > 0 && took_ns > latency_ns)
-        blend(&cost->ns_per_mib, (took_ns - latency_ns) / (others + 1) * 1024 / (len_bytes / 1024));
+    if (len_bytes >= MIB && latency_ns > 0 && took_ns > latency_ns)
+        cost->ns_per_mib = blend(ns_per_mib(cost),
+                                 (took_ns - latency_ns) / (others + 1) * 1024 / (len_bytes / 1024));
 }
 
 uint64_t pfs_fetch_cost_ns(const struct pfs_fetch_cost *cost, uint64_t len_bytes, unsigned others)
 {
-    const uint64_t measured = cost->ns_per_mib;
-    const uint64_t ns_per_mib = measured ? measured * (others + 1) : ASSUMED_NS_MIB;
-
-    return cost->latency_ns + ns_per_mib * (len_bytes / 1024) / 1024;
+    return cost->latency_ns + ns_per_mib(cost) * (others + 1) * (len_bytes / 1024) / 1024;
 }
 
 /* --- guesses ---------------------------------------------------------------------------------- */
@@ -60,8 +66,9 @@ bool pfs_fetch_account_miss(struct pfs_fetch_account *account, const struct pfs_
     const uint32_t tag = (uint32_t)(region_hash >> 32) & ~COUNT_MASK, old = *slot;
     const uint32_t before = (old & ~COUNT_MASK) == tag ? old & COUNT_MASK : 0;
     const uint32_t misses = (uint32_t)pfs_min64(before + 1, COUNT_MASK);
-    const bool buys = pfs_fetch_account_may_guess(account) &&
-                      misses * cost->latency_ns >= pfs_fetch_cost_ns(cost, PFS_FETCH_REGION_BYTES, 0);
+    const bool buys =
+        pfs_fetch_account_may_guess(account) &&
+        misses * cost->latency_ns >= pfs_fetch_cost_ns(cost, PFS_FETCH_REGION_BYTES, 0);
 
     *slot = tag | (buys ? 0 : misses);
     return buys;

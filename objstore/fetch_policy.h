@@ -31,9 +31,11 @@ struct pfs_fetch_cost {
     _Atomic uint64_t ns_per_mib; /* for how long a MiB occupies the network; 0: not known yet */
 };
 
-/* Record a successful request, which has shared the network with `others`. */
-void pfs_fetch_cost_note(struct pfs_fetch_cost *cost, uint64_t len_bytes, uint64_t took_ns,
-                         unsigned others);
+/* Record a successful request: a small one, or a guess that has shared the network with `others`.
+ * Other large requests don't count, because their threads may have a low priority. */
+void pfs_fetch_cost_note_miss(struct pfs_fetch_cost *cost, uint64_t took_ns);
+void pfs_fetch_cost_note_guess(struct pfs_fetch_cost *cost, uint64_t len_bytes, uint64_t took_ns,
+                               unsigned others);
 /* The expected duration of a request beside `others`. */
 uint64_t pfs_fetch_cost_ns(const struct pfs_fetch_cost *cost, uint64_t len_bytes, unsigned others);
 

@@ -168,23 +168,32 @@ static uint64_t run_fetcher(void *arg)
     return 0;
 }
 
-/* Tasks are started when first needed, so a process that prefetches nothing has no threads for
- * them. */
+static bool start_fetcher(struct pfs_obj_io *io, struct pfs_objio_fetcher *f)
+{
+    const struct pfs_task_config config = {io->workers, PFS_LANE_AHEAD, run_fetcher, f, 0};
+
+    if (f->task.started)
+        return true;
+    f->io = io;
+    return pfs_task_start(&f->task, &config, PFS_NEVER) == 0;
+}
+
+void pfs_ahead_start(struct pfs_obj_io *io)
+{
+    (void)start_fetcher(io, &io->fetchers[0]);
+}
+
 void pfs_ahead_wake(struct pfs_obj_io *io)
 {
     const unsigned n = io->canceled ? 0 : (unsigned)pfs_min64(io->n_wishes, PFS_OBJIO_FETCHERS);
 
     for (unsigned i = 0, woken = 0; i < PFS_OBJIO_FETCHERS && woken < n; i++) {
         struct pfs_objio_fetcher *f = &io->fetchers[i];
-        const struct pfs_task_config config = {io->workers, PFS_LANE_AHEAD, run_fetcher, f, 0};
 
         if (f->is_busy)
             continue;
-        if (!f->task.started) {
-            f->io = io;
-            if (pfs_task_start(&f->task, &config, PFS_NEVER))
-                return;
-        }
+        if (!start_fetcher(io, f))
+            return;
         f->is_busy = true;
         pfs_task_wake(&f->task);
         woken++;

@@ -54,15 +54,15 @@ struct pfs_objio_part {
     struct pfs_objio_range range;
     enum pfs_objio_part_state state;
     bool listed;
-    bool ahead;            /* it is prefetched; never changes, like is_guess */
-    bool is_guess;         /* it is fetched for the disk cache, not for a certain reader */
-    uint64_t due_ns;       /* while COMING: when it is expected */
-    bool used_up;          /* a read has reached the part's end */
-    bool stored;           /* the whole part is in the disk cache */
-    unsigned users;        /* reference count */
-    uint64_t at_ns;        /* when it was last used */
-    int err;               /* the error if FAILED; 0: check the cache again */
-    char why[512];         /* the message of err */
+    bool ahead;      /* it is prefetched; never changes, like is_guess */
+    bool is_guess;   /* it is fetched for the disk cache, not for a certain reader */
+    uint64_t due_ns; /* while COMING: when it is expected */
+    bool used_up;    /* a read has reached the part's end */
+    bool stored;     /* the whole part is in the disk cache */
+    unsigned users;  /* reference count */
+    uint64_t at_ns;  /* when it was last used */
+    int err;         /* the error if FAILED; 0: check the cache again */
+    char why[512];   /* the message of err */
     struct pfs_buf
         data; /* Changes only while COMING. Shorter than the range if the object ends there. */
     char name[PFS_OBJ_NAME_MAX + 1]; /* never changes */
@@ -86,7 +86,7 @@ struct pfs_objio_fetcher {
 struct pfs_obj_io {
     struct pfs_io io;
     struct pfs_objstore *store;
-    struct pfs_obj_cache *cache; /* or NULL */
+    struct pfs_obj_cache *cache;       /* or NULL */
     struct pfs_fetch_account *account; /* the cache's; or NULL */
     struct pfs_fetch_cost cost;
     atomic_uint long_requests; /* under way, and longer than a lookup's */
@@ -162,6 +162,9 @@ struct pfs_objio_part *pfs_ahead_take(struct pfs_obj_io *io, const struct pfs_ob
                                       uint64_t chunk, enum pfs_prefetch need);
 /* Fetch what the disk cache lacks of a prefetch's part. The part is then HERE or FAILED. */
 void pfs_ahead_fetch(struct pfs_obj_io *io, struct pfs_objio_part *part);
+/* Start the first task now. Otherwise that is done when it is needed, perhaps by a merge, whose low
+ * priority all threads of the lane would inherit. */
+void pfs_ahead_start(struct pfs_obj_io *io);
 /* Wake tasks for what is queued. The caller holds io->mu. */
 void pfs_ahead_wake(struct pfs_obj_io *io);
 /* Cancel running requests, and wait for the tasks. */

@@ -12,7 +12,7 @@
 #include "objstore/objio_impl.h"
 
 #define PART_BYTES_MAX ((size_t)PFS_PART_CHUNKS_MAX * PFS_OBJ_CHUNK)
-#define SHORT_CHUNKS 2 /* a lookup's block spans at most so many */
+#define SHORT_CHUNKS   2 /* a lookup's block spans at most so many */
 
 static uint32_t chunks_of(const struct pfs_objio_range *range)
 {
@@ -163,7 +163,8 @@ static uint64_t sweep(void *arg)
 
 static void plan_sweep(struct pfs_obj_io *io)
 {
-    const struct pfs_task_config config = {io->workers, PFS_LANE_VOLUME, sweep, io, PFS_OBJIO_STALE_NS};
+    const struct pfs_task_config config = {io->workers, PFS_LANE_VOLUME, sweep, io,
+                                           PFS_OBJIO_STALE_NS};
 
     if (io->memory && (io->sweeper.started || !pfs_task_start(&io->sweeper, &config, PFS_NEVER)))
         pfs_task_nudge(&io->sweeper);
@@ -186,7 +187,8 @@ static struct pfs_objio_part *begin(struct pfs_obj_io *io, const char *name,
     part->ahead = ahead;
     part->users = 1;
     part->at_ns = pfs_mono_coarse_ns();
-    part->due_ns = pfs_mono_ns() + pfs_fetch_cost_ns(&io->cost, (uint64_t)n * PFS_OBJ_CHUNK, io->long_requests);
+    part->due_ns = pfs_mono_ns() +
+                   pfs_fetch_cost_ns(&io->cost, (uint64_t)n * PFS_OBJ_CHUNK, io->long_requests);
     pfs_buf_init(&part->data, (size_t)n * PFS_OBJ_CHUNK);
     snprintf(part->name, sizeof(part->name), "%s", name);
     list_add(io, part);
@@ -270,7 +272,8 @@ static struct pfs_objio_part *begin_for_reader(struct pfs_obj_file *file,
                                                struct pfs_objio_range *range, bool is_short)
 {
     struct pfs_obj_io *io = file->io;
-    struct pfs_objio_part *part = pfs_ahead_take(io, &file->object, range->first, PFS_PREFETCH_SURE);
+    struct pfs_objio_part *part =
+        pfs_ahead_take(io, &file->object, range->first, PFS_PREFETCH_SURE);
 
     if (!part && !is_short)
         part = pfs_ahead_take(io, &file->object, range->first, PFS_PREFETCH_GUESS);
@@ -376,7 +379,10 @@ static int get(struct pfs_obj_io *io, struct pfs_objio_part *part)
     others += atomic_fetch_sub(&io->long_requests, is_long) - is_long;
     if (err)
         return err;
-    pfs_fetch_cost_note(&io->cost, part->data.len, pfs_mono_ns() - began_ns, others / 2);
+    if (!is_long)
+        pfs_fetch_cost_note_miss(&io->cost, pfs_mono_ns() - began_ns);
+    else if (part->is_guess)
+        pfs_fetch_cost_note_guess(&io->cost, part->data.len, pfs_mono_ns() - began_ns, others / 2);
     io->fetched_bytes += part->data.len;
     if (part->ahead)
         io->ahead_bytes += part->data.len;

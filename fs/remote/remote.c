@@ -186,7 +186,7 @@ static int open_objects(struct pfs_remote *r)
     else
         open_cache(r);
     r->remote_branches.prefetches_start =
-        r->config.mount && !r->config.cold && !r->store->is_directory;
+        r->config.mount && !r->config.cold && !r->offline && !r->store->is_directory;
     err = pfs_obj_io_create(r->store, r->cache, &r->remote_branches.io);
     if (!err)
         pfs_obj_io_share(r->remote_branches.io, r->config.workers, shared ? &shared->memory : NULL);

@@ -9,8 +9,8 @@
 #include "fs/store/manifest.h"
 #include "objstore/fetch_policy.h"
 
-#define STEP_NS    (PFS_NS_PER_S / 4)
-#define READ_BYTES ((size_t)1 << 20)
+#define STEP_NS     (PFS_NS_PER_S / 4)
+#define READ_BYTES  ((size_t)1 << 20)
 #define AHEAD_BYTES (8 * PFS_FETCH_REGION_BYTES)
 
 struct pfs_warmer {

@@ -20,7 +20,8 @@ static bool continues_short_read(struct pfs_file_scans *scans, uint64_t ino, uin
 
 static bool belongs(const struct pfs_file_scan *scan, uint64_t ino, uint64_t first)
 {
-    const uint64_t behind = pfs_max64(NEAR_PAGES, scan->prefetched - pfs_min64(scan->prefetched, scan->position));
+    const uint64_t behind =
+        pfs_max64(NEAR_PAGES, scan->prefetched - pfs_min64(scan->prefetched, scan->position));
 
     return scan->ino == ino && first + behind >= scan->position &&
            first <= pfs_max64(scan->prefetched, scan->position) + NEAR_PAGES;

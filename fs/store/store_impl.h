@@ -20,8 +20,8 @@
 #include <stdatomic.h>
 
 #include "base/workers.h"
-#include "fs/store/layer/block_cache.h"
 #include "fs/store/file_scans.h"
+#include "fs/store/layer/block_cache.h"
 #include "fs/store/manifest.h"
 #include "fs/store/marks/marks.h"
 #include "fs/store/merge/low_priority.h"
@@ -167,7 +167,7 @@ struct pfs_store {
 
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
 
-    struct pfs_file_scans scans;   /* of this store's readers, whichever ancestor has the pages */
+    struct pfs_file_scans scans; /* of this store's readers, whichever ancestor has the pages */
     atomic_bool has_prefetched_start;
 
     _Atomic uint64_t touched[PFS_TOUCHED_MAX];

@@ -88,7 +88,8 @@ static void prefetch(void *survey, const struct pfs_pg_file_id *file, uint32_t b
                             POSIX_FADV_WILLNEED);
 }
 
-uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes, struct pfs_pg_replay *replay)
+uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes,
+                                 struct pfs_pg_replay *replay)
 {
     struct redo_survey s = {.data = c->data, .fd = -1};
     struct pfs_pg_control control;

@@ -16,7 +16,8 @@ uint64_t pfs_pg_recovery_budget(void);
 
 /* Survey the WAL, start reading pages, and return how much of budget_bytes the recovery needs.
  * *replay is set to the WAL that was found. What can't be read is left to Postgres, which says what is wrong. It can be canceled. */
-uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes, struct pfs_pg_replay *replay);
+uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes,
+                                 struct pfs_pg_replay *replay);
 
 /* Whether the user has given settings that rule out any but the usual kind of recovery. */
 bool pfs_pg_recovery_has_user_settings(const struct pfs_pg_settings *given);

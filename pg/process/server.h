@@ -46,10 +46,10 @@ int pfs_pg_server_lock(const struct pfs_pg_cluster *c, int *fd) PFS_MUST_USE;
 /* A server process that this program has started. */
 struct pfs_pg_child {
     pid_t pid;
-    int log_fd;           /* open until pfs_pg_server_wait() */
-    off_t log_start;      /* where this server's output begins */
-    bool promotes;        /* pfs_pg_server_wait() promotes it, and waits for that */
-    uint64_t old_file_ns; /* ctime of a postmaster.pid left from before the start; 0: none */
+    int log_fd;                  /* open until pfs_pg_server_wait() */
+    off_t log_start;             /* where this server's output begins */
+    bool promotes;               /* pfs_pg_server_wait() promotes it, and waits for that */
+    uint64_t old_file_ns;        /* ctime of a postmaster.pid left from before the start; 0: none */
     struct pfs_pg_replay replay; /* pfs_pg_server_wait() shows its progress */
 };
 

@@ -12,11 +12,11 @@ bucket_port=54360
 bucket_scale=5
 bucket_seconds=$((seconds * 3))
 
-# start_slow_store MS: sets $store_pids. It forgets all when these processes end.
+# start_slow_store MS [MB_PER_SECOND]: sets $store_pids. It forgets all when these processes end.
 start_slow_store() {
     spawn python3 "$here/../tools/fakes3.py" $bucket_port
     store_pids=("$!")
-    spawn "$PAGEFS_TEST_TOOLS/slowwire" $(($1 * 500)) $((bucket_port + 1)):$bucket_port
+    spawn "$PAGEFS_TEST_TOOLS/slowwire" "$(($1 * 500)),${2-0}" $((bucket_port + 1)):$bucket_port
     store_pids+=("$!")
     wait_for 60 curl -so /dev/null "$AWS_ENDPOINT_URL_S3" || die 'no stand-in for S3'
 }

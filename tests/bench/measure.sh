@@ -44,6 +44,8 @@ hang_seconds=${BENCH_HANG:-1800}
 . "$here/pageserver.sh"
 . "$here/remote.sh"
 . "$here/bucket_commits.sh"
+. "$here/cold_bucket.sh"
+. "$here/lost_compute.sh"
 . "$here/volumes.sh"
 . "$here/readers.sh"
 . "$here/many_branches.sh"
@@ -55,9 +57,10 @@ short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
 long=(history sustained sustained-copies sustained-slow transactions transactions-slow
     sysbench half-load serial sustained-served copies db-create test-suite
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
-    pageserver-reads bucket-commits remote)
+    pageserver-reads bucket-commits bucket-cold bucket-recovery remote)
 on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
-    volumes-misses alternating append load load-model)
+    volumes-misses alternating append load load-model bucket-cold-limited bucket-cold-large
+    bucket-cold-schema)
 
 # The systems of a case unless BENCH_SYSTEMS is set. A case that isn't here runs only on pagefs.
 declare -A compared=(

@@ -38,6 +38,7 @@
 #     BENCH_FAILOVERS=5        by pagefs ha, to a standby
 #     BENCH_PAGESERVER_MIB=512     of random pages on a served branch
 #     BENCH_PAGESERVER_DELAY=150   µs that the network takes in each direction
+#     BENCH_SCHEMA=file        an application's SQL script, for the case bucket-cold-schema
 #     BENCH_DB_SIBLINGS=1000   databases of one gateway
 #     BENCH_VOLUMES=1000       idle ones on one pageserver
 #     BENCH_READERS_PERCENT=10 of one CPU, for each pageserver of the case volumes-readers

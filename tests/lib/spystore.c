@@ -16,8 +16,6 @@ static int spy_get(struct pfs_objstore *store, const struct pfs_obj_call *call, 
     t->off[t->n] = off;
     t->len[t->n++] = len;
     t->waiting++;
-    if (++t->under_way > t->most)
-        t->most = t->under_way;
     while ((t->closed || (ahead && t->ahead_closed)) && !pfs_obj_canceled(call)) {
         struct timespec soon;
 
@@ -27,22 +25,15 @@ static int spy_get(struct pfs_objstore *store, const struct pfs_obj_call *call, 
     }
     t->waiting--;
     err = ahead && t->ahead_err ? t->ahead_err : t->err;
-    for (unsigned i = 0; t->pause_ns && i < 500 && (i == 0 || (ahead && t->most < t->gather));
-         i++) {
-        pthread_mutex_unlock(&t->mu);
-        nanosleep(&(struct timespec){.tv_nsec = (long)t->pause_ns}, NULL);
-        pthread_mutex_lock(&t->mu);
-    }
     pthread_mutex_unlock(&t->mu);
+    if (t->pause_ns)
+        nanosleep(&(struct timespec){.tv_nsec = (long)t->pause_ns}, NULL);
     if (!err)
         err = pfs_obj_canceled(call);
     if (!err)
         err = t->inner->ops->get(t->inner, call, name, off, len, out, info);
     else
         pfs_fail(err, "the store says no");
-    pthread_mutex_lock(&t->mu);
-    t->under_way--;
-    pthread_mutex_unlock(&t->mu);
     return err;
 }
 

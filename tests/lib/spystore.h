@@ -16,7 +16,7 @@ struct spystore {
     pthread_mutex_t mu;
     pthread_cond_t changed;
     bool closed; /* gets wait */
-    unsigned waiting, most, under_way;
+    unsigned waiting;
     unsigned n, heads;
     uint64_t off[SPYSTORE_GETS], len[SPYSTORE_GETS];
     int err;           /* of gets */
@@ -24,7 +24,6 @@ struct spystore {
     int ahead_err;     /* of what is read ahead */
     bool ahead_closed; /* it waits */
     uint64_t pause_ns; /* each get takes */
-    unsigned gather;   /* the pause is repeated until `most` is so high, up to 500 times */
 };
 
 /* spy->inner is set, and stays the caller's. */

@@ -201,9 +201,9 @@ struct pfs_layer_cursor {
     const struct pfs_extents *extents;
     const struct pfs_key *last;
     pfs_lsn run_from, run_to;
-    bool in_damage; /* `at` comes from a damaged block */
+    bool in_damage;               /* `at` comes from a damaged block */
     struct pfs_layer_ahead ahead; /* without `uncached`, only its reader is used */
-    struct pfs_version at; /* at.data is borrowed until the cursor moves or is released */
+    struct pfs_version at;        /* at.data is borrowed until the cursor moves or is released */
 };
 
 /* Initialize a cursor without a position. It belongs to one thread, and must be released before the

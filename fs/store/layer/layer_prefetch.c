@@ -5,7 +5,7 @@
 
 #define MIB (UINT64_C(1) << 20)
 /* Fetching so many more bytes costs less than another request. */
-#define CHEAP_BYTES MIB
+#define CHEAP_BYTES        MIB
 #define DICTIONARIES_BYTES (UINT64_C(64) << 10) /* at most; they are stored with the index */
 
 #define READER_MIN_BYTES   (UINT64_C(128) << 10) /* a few adjacent blocks may be chance */

@@ -21,6 +21,7 @@
 
 #define CHUNK   ((uint64_t)PFS_OBJ_CHUNK)
 #define OBJECT  (40 * CHUNK + 1000)
+#define REGION  PFS_FETCH_REGION_BYTES
 #define WAIT_NS (60 * PFS_NS_PER_S)
 
 struct fixture {
@@ -43,7 +44,7 @@ static void reopen(struct fixture *f, bool cached)
     if (cached)
         assert_int_equal(pfs_obj_cache_open(dir, 64 << 20, &f->cache), 0);
     assert_int_equal(pfs_obj_io_create(&f->spy.store, f->cache, &f->io), 0);
-    f->spy.n = f->spy.most = f->spy.heads = 0;
+    f->spy.n = f->spy.heads = 0;
 }
 
 static int setup(void **state)
@@ -353,7 +354,7 @@ static void test_obj_io__right_whoever_else_reads(void **state)
     }
 }
 
-/* --- read-ahead ------------------------------------------------------------------------------- */
+/* --- prefetching ------------------------------------------------------------------------------ */
 
 static void put_large(struct fixture *f, uint64_t size)
 {
@@ -365,91 +366,112 @@ static void put_large(struct fixture *f, uint64_t size)
         pfs_obj_put(f->spy.inner, NULL, "large", f->bytes, size, PFS_OBJ_ALWAYS, NULL, NULL), 0);
 }
 
-static void test_obj_io__sequential_reads_are_fetched_ahead(void **state)
+static uint64_t fetched_bytes(struct fixture *f)
 {
-    const uint64_t size = 64 << 20;
-    struct fixture *f = *state;
     struct pfs_obj_io_stats stats;
 
+    pfs_obj_io_stats(f->io, &stats);
+    return stats.fetched_bytes;
+}
+
+static void open_gates(struct fixture *f)
+{
+    pthread_mutex_lock(&f->spy.mu);
+    f->spy.ahead_closed = false;
+    pthread_cond_broadcast(&f->spy.changed);
+    pthread_mutex_unlock(&f->spy.mu);
+}
+
+static void test_obj_io__announced_ranges_come_in_parallel_and_once(void **state)
+{
+    const uint64_t size = 48 << 20;
+    struct fixture *f = *state;
+
     put_large(f, size);
-    f->spy.pause_ns = 2000000;
-    f->spy.gather = 3;
     for (unsigned cached = 0; cached < 2; cached++) {
         struct pfs_file *file;
-        uint64_t sum = 0, largest = 0;
 
         reopen(f, cached);
         file = open_file(f, "large");
+        f->spy.ahead_closed = true;
+        for (uint64_t off = 0; off < size; off += 2 * REGION)
+            file->ops->prefetch(file, off, size - off, PFS_PREFETCH_SURE);
+        wait_for(f, 12);
+        open_gates(f);
         for (uint64_t off = 0; off < size; off += 16384)
             reads(f, file, off, 16384);
-        for (unsigned i = 0; i < f->spy.n; i++) {
-            sum += pfs_min64(f->spy.len[i], size - f->spy.off[i]);
-            largest = pfs_max64(largest, f->spy.len[i]);
-        }
-        assert_int_equal(sum, size); /* nothing twice */
-        assert_int_equal(largest, 4 << 20);
-        assert_in_range(f->spy.n, 16, 40);
-        assert_in_range(f->spy.most, 3, 9);
-        pfs_obj_io_stats(f->io, &stats);
-        assert_int_equal(stats.requests, f->spy.n);
-        assert_int_equal(stats.fetched_bytes, size);
-        assert_true(stats.ahead_bytes > size * 9 / 10);
+        assert_int_equal(f->spy.n, size / REGION);
+        assert_int_equal(fetched_bytes(f), size);
         file->ops->close(file);
     }
 }
 
-/* The kernel reads a file ahead by several requests at once, which others answer. */
-static void test_obj_io__a_stream_may_be_read_by_several(void **state)
-{
-    const uint64_t size = 64 << 20, part = 1 << 20;
-    struct fixture *f = *state;
-    struct pfs_file *file;
-
-    put_large(f, size);
-    reopen(f, true);
-    file = open_file(f, "large");
-    for (uint64_t at = 0; at < size; at += 3 * part)
-        for (uint64_t off = 0; off < part; off += 16384)
-            for (uint64_t i = 0; i < 3 && at + i * part < size; i++)
-                reads(f, file, at + i * part + off, 16384);
-    assert_in_range(f->spy.n, 16, 100);
-    file->ops->close(file);
-}
-
-static void test_obj_io__little_is_fetched_in_vain(void **state)
+/* All tasks hang in guesses, and more of those are queued. */
+static void test_obj_io__readers_dont_wait_behind_guesses(void **state)
 {
     struct fixture *f = *state;
     struct pfs_file *file;
-    struct pfs_obj_io_stats stats;
 
-    put_large(f, 64 << 20);
+    put_large(f, 16 * REGION);
     file = open_file(f, "large");
-    for (uint64_t chunk = 0; chunk < 10; chunk++)
-        reads(f, file, (20 + chunk) * CHUNK, CHUNK);
-    f->io->ops->destroy(f->io); /* all that is under way is over */
-    f->io = NULL;
-    for (unsigned i = 0; i < f->spy.n; i++)
-        assert_true(f->spy.off[i] + f->spy.len[i] <= (20 + 3 * 10) * CHUNK);
-    file->ops->close(file);
-    reopen(f, true);
-    file = open_file(f, "large");
-    srandom(1);
-    for (unsigned i = 0; i < 300; i++)
-        reads(f, file, (uint64_t)random() % ((64 << 20) - 10000), 10000);
-    pfs_obj_io_stats(f->io, &stats);
-    assert_true(stats.ahead_bytes < 30 * CHUNK); /* neighbours by chance */
+    f->spy.ahead_closed = true;
+    file->ops->prefetch(file, 0, 15 * REGION, PFS_PREFETCH_GUESS);
+    wait_for(f, 12);
+    reads(f, file, 100, 8000);
+    asked(f, 12, 0, 1);
+    reads(f, file, 14 * REGION, 8000);
+    asked(f, 13, 14 * REGION / CHUNK, 1);
+    file->ops->prefetch(file, 15 * REGION, REGION, PFS_PREFETCH_SURE);
+    reads(f, file, 15 * REGION, 8000); /* it fetches what it has announced by itself */
+    asked(f, 14, 15 * REGION / CHUNK, REGION / CHUNK);
     file->ops->close(file);
 }
 
-static void test_obj_io__ends_while_it_reads_ahead(void **state)
+static void test_obj_io__a_region_with_misses_is_fetched(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_file *file;
+    unsigned seed = 1;
+
+    put_large(f, 4 * REGION);
+    f->spy.pause_ns = 50000000;
+    file = open_file(f, "large");
+    for (uint64_t off = 0; off < 4 * REGION; off += REGION)
+        reads(f, file, off, 8000);
+    assert_int_equal(fetched_bytes(f), 4 * CHUNK);
+    for (unsigned i = 0; i < 2000; i++)
+        reads(f, file, (uint64_t)rand_r(&seed) % (4 * REGION - 8000), 8000);
+    assert_in_range(f->spy.n, 8, 100); /* of 256 chunks */
+    file->ops->close(file);
+}
+
+static void test_obj_io__guesses_need_credit_and_a_cache(void **state)
+{
+    struct fixture *f = *state;
+
+    put_large(f, 2 * REGION);
+    for (unsigned cached = 0; cached < 2; cached++) {
+        struct pfs_file *file;
+
+        reopen(f, cached);
+        if (cached)
+            pfs_fetch_account_forfeit(pfs_obj_cache_account(f->cache));
+        file = open_file(f, "large");
+        file->ops->prefetch(file, 0, REGION, PFS_PREFETCH_GUESS);
+        reads(f, file, 0, 4 * CHUNK); /* a long read would wait for the guess */
+        assert_int_equal(fetched_bytes(f), 4 * CHUNK);
+        file->ops->close(file);
+    }
+}
+
+static void test_obj_io__ends_while_it_prefetches(void **state)
 {
     struct fixture *f = *state;
     struct pfs_file *file = open_file(f, "layers/a");
 
     f->spy.ahead_closed = true; /* it would take for ever */
-    for (uint64_t chunk = 0; chunk < 5; chunk++)
-        reads(f, file, chunk * CHUNK, 100);
-    wait_for(f, 1);
+    file->ops->prefetch(file, 0, 100 * REGION, PFS_PREFETCH_SURE);
+    wait_for(f, 12);
     file->ops->close(file);
     reopen(f, true);
 }
@@ -463,6 +485,7 @@ static void test_obj_io__others_leave_only_a_part_of_the_memory(void **state)
     put_large(f, 32 << 20);
     pfs_obj_io_share(f->io, NULL, &memory);
     file = open_file(f, "large");
+    file->ops->prefetch(file, 0, 32 << 20, PFS_PREFETCH_SURE);
     for (uint64_t off = 0; off < 32 << 20; off += CHUNK) {
         reads(f, file, off, CHUNK);
         assert_in_range(memory.chunks - 2048, 0, 2048 / 31 + 1);
@@ -473,15 +496,18 @@ static void test_obj_io__others_leave_only_a_part_of_the_memory(void **state)
 }
 
 /* What nobody has asked for yet is nobody's failure. */
-static void test_obj_io__read_ahead_may_fail(void **state)
+static void test_obj_io__a_prefetch_may_fail(void **state)
 {
     struct fixture *f = *state;
     struct pfs_file *file = open_file(f, "layers/a");
 
     f->spy.ahead_err = PFS_EIO;
-    for (uint64_t chunk = 0; chunk < 40; chunk++)
-        reads(f, file, chunk * CHUNK, 100);
-    assert_true(f->spy.n > 40);
+    f->spy.ahead_closed = true;
+    file->ops->prefetch(file, 0, OBJECT, PFS_PREFETCH_SURE);
+    wait_for(f, 1);
+    open_gates(f);
+    reads(f, file, 0, OBJECT);
+    assert_int_equal(f->spy.n, 2);
     file->ops->close(file);
 }
 
@@ -584,12 +610,13 @@ int main(void)
         TEST(one_request_for_all_who_want_it),
         TEST(one_failure_for_all_who_want_it),
         TEST(right_whoever_else_reads),
-        TEST(sequential_reads_are_fetched_ahead),
-        TEST(a_stream_may_be_read_by_several),
-        TEST(little_is_fetched_in_vain),
-        TEST(ends_while_it_reads_ahead),
+        TEST(announced_ranges_come_in_parallel_and_once),
+        TEST(readers_dont_wait_behind_guesses),
+        TEST(a_region_with_misses_is_fetched),
+        TEST(guesses_need_credit_and_a_cache),
+        TEST(ends_while_it_prefetches),
         TEST(others_leave_only_a_part_of_the_memory),
-        TEST(read_ahead_may_fail),
+        TEST(a_prefetch_may_fail),
         TEST(gone_or_truncated),
         TEST(distrust_reads_again),
         TEST(only_reads),
