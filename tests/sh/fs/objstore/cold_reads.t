@@ -11,7 +11,8 @@ need_mounts
 bucket_up
 direct=$AWS_ENDPOINT_URL slow=$(free_port)
 spawn "$PAGEFS_TEST_TOOLS/slowwire" 15000 "$slow:$((${direct##*:} - 1))"
-wait_for 20 grep -q ready "$T/spawn.$!.log" || bail 'no relay'
+relay=$!
+wait_for 20 grep -q ready "$T/spawn.$relay.log" || bail 'no relay'
 export AWS_ENDPOINT_URL=http://127.0.0.1:$slow
 m=$T/m
 
@@ -23,13 +24,14 @@ import os, random, sys
 for name in sys.argv[2:]:
     dice, fd = random.Random(sys.argv[1]), os.open(name, os.O_RDWR | os.O_CREAT)
     for page in range(24576) if sys.argv[1] == "all" else dice.sample(range(24576), 3072):
-        os.pwrite(fd, dice.randbytes(4096) + bytes(4096), page * 8192)
+        os.pwrite(fd, bytes(4096) + dice.randbytes(4096), page * 8192)
     os.fsync(fd)
 END
 }
 mkvol "$T/source" && mount_vol "$T/source" "$m" -o branch=main || bail 'no volume'
-mkdir "$m/small" && for i in {1..200}; do head -c 16K /dev/urandom >"$m/small/$i"; done
+mkdir "$m/small" && for i in {1..400}; do head -c 16K /dev/urandom >"$m/small/$i"; done
 small=$(cat "$m"/small/* | cksum)
+quietly pagefs gc -V "$m" # so the next one merges, into layers of the usual size
 update all "$m/table" "$T/want"
 quietly pagefs snapshot create -V "$m" before && quietly pagefs gc -V "$m" && umount_vol "$m"
 s=s3://plain/cold
@@ -68,6 +70,24 @@ same = lambda page: os.pread(want, 8192, page * 8192) == os.pread(got, 8192, pag
 sys.exit(not all(ThreadPoolExecutor(8).map(same, pages)))
 END
 }
+is_quiet() {
+    local before
+    before=$(home .fetched_bytes) && sleep 0.5 && test "$(home .fetched_bytes)" = "$before"
+}
+# foresees FILE: a scan goes on into the oldest run's second layer while the store is silent.
+foresees() {
+    local reader status second
+    second=$(sealed "$T/a/branches/1/manifest" | jq -r '.runs[0].layers[1].first')
+    [[ $second = 50:* ]] || return
+    second=$((16#${second##*:} / 128))
+    cmp -n $((second - 6))M "$T/want" "$1" && wait_for 60 is_quiet && kill -STOP "$relay" || return
+    cmp -n 12M -i $((second - 6))M "$T/want" "$1" &
+    reader=$!
+    wait_for 8 ended "$reader"
+    status=$?
+    kill -CONT "$relay"
+    wait "$reader" && return "$status"
+}
 
 empty_machine nowarm
 ok 'the volume has several runs' test "$(json_of '.branches[0].store.runs' pagefs status "$m")" -ge 4
@@ -75,14 +95,16 @@ ok 'a single lookup' cmp -n 8192 -i 100M "$T/want" "$m/table"
 within '... takes a few small requests' 20 10
 
 empty_machine
+wait_for 60 is_quiet
 within 'a mount prefetches little' 30 34
 before=$(home .fetches)
 is "$(cat "$m"/small/* | cksum)" "$small" 'small files'
-ok '... came with the mount' test $(($(home .fetches) - before)) -le 2
+is "$(home .fetches)" "$before" '... came with the mount'
 
 # The layers have 137 MiB, which are 2,200 chunks.
 empty_machine nowarm
-ok 'a scan across layers and runs' cmp "$T/want" "$m/table"
+ok 'a scan has the next layer and the pages of all runs in advance' foresees "$m/table"
+ok '... is right' cmp "$T/want" "$m/table"
 within '... takes few requests, and fetches each byte once' 130 150
 empty_machine nowarm,cache=direct
 ok 'the same page by page' cmp "$T/want" <(dd if="$m/table" bs=8k status=none)
@@ -103,7 +125,8 @@ rm -rf "$T"/{a,cache}
 served_plain_up && ps_kill && rm -rf "$v" || bail 'no safekeepers'
 v=$T/a ps_home=$s ps_extra=(-o "cache_dir=$T/cache,nowarm")
 ps_start && elsewhere served branch=main,nodiskcache || bail 'no served mount'
-ok 'a scan through an empty pageserver' cmp "$T/want" "$T/served/table"
+ok 'a scan through an empty pageserver is foreseen' foresees "$T/served/table"
+ok '... is right' cmp "$T/want" "$T/served/table"
 within '... takes few requests, too' 150 150
 umount_vol "$T/served"
 done_testing
