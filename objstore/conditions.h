@@ -6,8 +6,8 @@
 
 #include "objstore/objstore.h"
 
-/* Put two small objects a few times, then remove them. Errors: PFS_ENOTSUP the store ignores or refuses
- * conditions (the message says what follows from that); those of a put. */
+/* Put two small objects a few times, then remove them. Errors: PFS_ENOTSUP the store ignores or
+ * refuses conditions (the message says what follows from that); those of a put. */
 int pfs_obj_check_conditions(struct pfs_objstore *store,
                              const struct pfs_obj_call *call) PFS_MUST_USE;
 

@@ -4,9 +4,9 @@
  * reading bytes that span two chunks costs at most one request, of 128 KiB. Threads that need the
  * same chunk share a request.
  *
- * Background tasks fetch the ranges that readers announce (prefetch() in base/io.h), and the regions
- * in which misses keep falling (fetch_policy.h). They send up to 12 requests of 4 MiB at a time. A
- * short read doesn't wait for a guess that would take longer than a request of its own.
+ * Background tasks fetch the ranges that readers announce (prefetch() in base/io.h), and the
+ * regions in which misses keep falling (fetch_policy.h). They send up to 12 requests of 4 MiB at a
+ * time. A short read doesn't wait for a guess that would take longer than a request of its own.
  *
  * If the store is a directory, a request costs little beyond the bytes that it reads. In that case,
  * instances that share a memory budget (pfs_obj_io_share()) fetch only the requested bytes for a

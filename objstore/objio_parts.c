@@ -111,9 +111,9 @@ static bool fits(const struct pfs_obj_io *io, uint32_t n)
            fits_with_others(io, n);
 }
 
-/* Drop the oldest parts until n more chunks fit; for a prefetch, not those that a reader is expected
- * to need and that the disk cache lacks. Stale parts that are also in the cache are always dropped. Returns whether the chunks
- * fit. */
+/* Drop the oldest parts until n more chunks fit; for a prefetch, not those that a reader is
+ * expected to need and that the disk cache lacks. Stale parts that are also in the cache are always
+ * dropped. Returns whether the chunks fit. */
 static bool evict_parts(struct pfs_obj_io *io, uint32_t n, bool ahead)
 {
     const uint64_t now = pfs_mono_coarse_ns();

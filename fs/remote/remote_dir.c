@@ -41,8 +41,8 @@ static int check_store(struct pfs_remote *r, const struct pfs_obj_call *call)
     return err;
 }
 
-/* What a machine needs first of a volume. A writer's further steps only save time: claiming the root
- * repeats one that has failed, and reports its error. */
+/* What a machine needs first of a volume. A writer's further steps only save time: claiming the
+ * root repeats one that has failed, and reports its error. */
 enum first_step { FETCH_FILES, CHECK_STORE, FETCH_MEMBERS, FIRST_STEPS };
 
 struct first_steps {

@@ -1,8 +1,8 @@
 /* Speeds up a recovery that isn't lazy. Postgres reads a page for almost every record, in random
- * order, and on a new machine each read waits for the network. So the WAL is surveyed first, and the
- * kernel reads the pages that it names in file order. The server of a *private* copy, which a command
- * or a gateway runs, also gets buffers for the pages that it will change. Postgres still replays
- * every record itself. */
+ * order, and on a new machine each read waits for the network. So the WAL is surveyed first, and
+ * the kernel reads the pages that it names in file order. The server of a *private* copy, which a
+ * command or a gateway runs, also gets buffers for the pages that it will change. Postgres still
+ * replays every record itself. */
 #ifndef PFS_PG_POLICY_QUICK_RECOVERY_H
 #define PFS_PG_POLICY_QUICK_RECOVERY_H
 
@@ -15,7 +15,8 @@
 uint64_t pfs_pg_recovery_budget(void);
 
 /* Survey the WAL, start reading pages, and return how much of budget_bytes the recovery needs.
- * *replay is set to the WAL that was found. What can't be read is left to Postgres, which says what is wrong. It can be canceled. */
+ * *replay is set to the WAL that was found. What can't be read is left to Postgres, which says what
+ * is wrong. It can be canceled. */
 uint64_t pfs_pg_recovery_prepare(const struct pfs_pg_cluster *c, uint64_t budget_bytes,
                                  struct pfs_pg_replay *replay);
 

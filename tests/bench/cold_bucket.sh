@@ -10,9 +10,10 @@
 #     s3backer   ext4 on its file, with a cache on disk
 #     download   curl, which fetches the same layers in ranges of 4 MiB, 8 at a time
 #
-# Each is measured with an empty machine, and again with a full disk cache. The functions read
-# $cold_case, which begins the name of each row, and $cold_rows.
+# Each is measured with an empty machine, and again with a full disk cache. A case sets $cold_case,
+# which begins the name of each row, the table's $cold_rows, and $cold_rounds.
 
+cold_case='' cold_rows=0 cold_rounds=1
 cold_lookup_seconds=10
 cold_store_url=http://127.0.0.1:$bucket_port # without the delay
 
@@ -27,7 +28,7 @@ fill_accounts-large() { fill_accounts; }
 fill_application() {
     zcat -f "${BENCH_SCHEMA:?names the SQL script of an application}" |
         "$PGBIN/psql" -p $port -Xq1 -v ON_ERROR_STOP=1 >/dev/null || die 'the script has failed'
-    remark "The application has $(query "SELECT count(*) FROM pg_class WHERE oid >= 16384") relations."
+    remark "The application's database has $(query 'SELECT count(*) FROM pg_class') relations."
     fill_accounts
 }
 
@@ -80,7 +81,8 @@ measure_download() {
     test $bytes != 0 || return 0 # a small volume has only journal
     start=$(now_ns)
     printf '%s\n' "${ranges[@]:1}" |
-        curl --no-progress-meter --parallel --parallel-immediate --parallel-max 8 -K - || die 'no download'
+        curl --no-progress-meter --parallel --parallel-immediate --parallel-max 8 -K - ||
+        die 'no download'
     system=download result "$cold_case-fill" "$(seconds_from "$start")"
     system=download result "$cold_case-fill-requests" $((${#ranges[@]} / 7))
     system=download result "$cold_case-mib" $((bytes >> 20))
@@ -145,7 +147,9 @@ layer_mib() {
     test "$system" != s3backer || { echo 0 && return; }
     pagefs status --json -V "$T/machine" | jq ".home.$1 / 1048576"
 }
-unread() { test "$system" = s3backer || result "$cold_case-$1-unread" "$(calc "($2 > 0 ? $2 : 0)")"; }
+unread() { # WHAT MiB
+    test "$system" = s3backer || result "$cold_case-$1-unread" "$(calc "($2 > 0 ? $2 : 0)")"
+}
 
 # ---- measurements --------------------------------------------------------------------------------
 
@@ -304,7 +308,7 @@ case_bucket-cold() {
 }
 case_bucket-cold-limited() {
     cold_case=bucket-cold-limited cold_rows=10000000 cold_rounds=1 \
-        cold_bucket accounts 100 store restored aged past served s3backer
+        cold_bucket accounts 100 store restored aged past served
 }
 case_bucket-cold-large() {
     cold_case=bucket-cold-large cold_rows=100000000 cold_rounds=1 \

@@ -74,12 +74,12 @@ by_pg_ctl() { pg_start "$cluster" $port; }
 
 # The new replica has a mount of its own, as on another machine.
 new_replica() {
-    local system=served start options=local=$T/replica.local,cache_dir=$T/replica.cache
+    local system=served start own=local=$T/replica.local,cache_dir=$T/replica.cache
     restore && empty_machine && cold_start && load_in_bulk
     start=$(now_ns)
     mkdir "$T/replica"
     quietly mount.pagefs "pagefs://127.0.0.1:$(far $((pageserver_ports + 6)))" "$T/replica" \
-        -o "$options" </dev/null || die 'no second mount'
+        -o "$own" </dev/null || die 'no second mount'
     adopt "$(daemon_pid "$T"/replica.local.ro-*)"
     recovered lost-replica "$start" pagefs pg replica main -V "$T/replica" -p $((port + 1)) \
         --pg-bindir "$PGBIN" -P "host=$PGHOST port=$port"

@@ -32,6 +32,30 @@ def sustained_rows(name, text):
     ]
 
 
+COLD_SYSTEMS = {
+    "store": "mount", "restored": "restored", "aged": "aged", "past": "past", "served": "served",
+    "s3backer": "s3backer", "download": "curl",
+}  # fmt: skip
+
+
+def cold_table(title: str, case: str, *systems: str) -> Table:
+    rows = [
+        ("fill", "8 clients' lookups, until 80 % of their rate from the cache", "s"),
+        ("fill-requests", "Requests until then", ""),
+        ("scan", "A scan", "s"),
+        ("scan-cached", "The same from the cache", "s"),
+        ("parallel", "A scan with two workers", "s"),
+        ("parallel-cached", "The same from the cache", "s"),
+        ("scan-unread", "Fetched until the scan's end, and not read", "MiB"),
+        ("start", "From mounting to the first query", "s"),
+        ("start-cached", "The same with the cache", "s"),
+        ("start-requests", "GET requests until then", ""),
+        ("start-unread", "Fetched until then, and not read", "MiB"),
+    ]
+    columns = {system: COLD_SYSTEMS[system] for system in systems or COLD_SYSTEMS}
+    return table(title, columns, [], *((f"{case}-{name}", text, unit) for name, text, unit in rows))
+
+
 def load_rows(name: str, text: str) -> list[tuple[str, str, str]]:
     return [
         (name, text, "MiB/s"),
@@ -236,6 +260,25 @@ FIGURES = [
         [("store", "lagging"), ("store", "pagefs")],
         ("bucket-copy", "COPY of 1 GB, until it is uploaded", "rows/s"),
         ("bucket-unsynced", "8 clients with `synchronous_commit=off`", "tps"),
+    ),
+    cold_table("1.5 GB, on an empty machine", "bucket-cold"),
+    cold_table("the same at 100 MB/s a connection", "bucket-cold-limited",
+               "store", "restored", "aged", "past", "served", "download"),
+    cold_table("15 GB, at 100 MB/s", "bucket-cold-large", "store", "restored", "served", "download"),
+    cold_table("an application, at 100 MB/s", "bucket-cold-schema", "restored"),
+    table(
+        "the restored backup of 1.5 GB", {"restored": "restored"}, [],
+        ("bucket-cold-first-start", "Its very first start, which begins a new timeline", "s"),
+        ("bucket-cold-rate-cached", "Lookups from the disk cache", "1/s"),
+        ("bucket-cold-rate-memory", "Lookups from the kernel's cache", "1/s"),
+        ("bucket-cold-memory", "Until 80 % of that, on an empty machine", "s"),
+        ("bucket-cold-memory-cached", "The same with a full disk cache", "s"),
+    ),
+    table(
+        "after a bulk load", {"store": "bucket", "served": "served", "ext4": "ext4"}, [],
+        ("lost-pg_ctl", "From mounting on a new machine until `pg_ctl start` returns", "s"),
+        ("lost-start", "The same with `pagefs pg start`", "s"),
+        ("lost-replica", "A new replica on a new machine", "s"),
     ),
     table(
         "failover", WITH_EXT4, [],

@@ -141,8 +141,8 @@ int pfs_layer_need_entry(struct pfs_layer *layer, uint32_t block_no) PFS_MUST_US
 /* Find the block that has the first version at or after (key, lsn), or the block before that. */
 int pfs_layer_find_block(struct pfs_layer *layer, const struct pfs_key *key, pfs_lsn lsn,
                          uint32_t *out) PFS_MUST_USE;
-/* The offsets [*from, *to) of the blocks that may have the keys [first, last]. Reads nothing: if the
- * whole index isn't in memory, the range is widened to whole pieces. */
+/* The offsets [*from, *to) of the blocks that may have the keys [first, last]. Reads nothing: if
+ * the whole index isn't in memory, the range is widened to whole pieces. */
 void pfs_layer_find_range(const struct pfs_layer *layer, const struct pfs_key *first,
                           const struct pfs_key *last, uint64_t *from, uint64_t *to);
 /* Decompress the dictionaries from their zstd frames into a new part (layer_indexes.h). *out is

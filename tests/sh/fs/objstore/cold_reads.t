@@ -90,7 +90,8 @@ foresees() {
 }
 
 empty_machine nowarm
-ok 'the volume has several runs' test "$(json_of '.branches[0].store.runs' pagefs status "$m")" -ge 4
+ok 'the volume has several runs' \
+    test "$(json_of '.branches[0].store.runs' pagefs status "$m")" -ge 4
 ok 'a single lookup' cmp -n 8192 -i 100M "$T/want" "$m/table"
 within '... takes a few small requests' 20 10
 

@@ -27,7 +27,7 @@ spawn on_terminal pagefs pg start main -V "$m" -D db -p "$port" --pg-bindir "$PG
 starter=$!
 until hold_replay; do ! ended "$starter" || bail "no replay: $(<"$T/spawn.$starter.log")"; done
 ok 'the command shows the replayed part of all WAL' wait_for 30 grep -Eq \
-    'Postgres to replay its WAL: [1-9][0-9.]* MiB of (9[0-9]|1[0-2][0-9])[0-9.]* MiB, [1-5]?[0-9] %' \
+    'replay its WAL: [1-9][0-9.]* MiB of (9[0-9]|1[0-2][0-9])[0-9.]* MiB, [1-5]?[0-9] %' \
     "$T/spawn.$starter.log" || diag "$(<"$T/spawn.$starter.log")"
 kill -CONT "$replayer"
 ok '... and the server starts' wait "$starter"
