@@ -102,6 +102,7 @@ cold_mount() {
         ;;
     served) cold_serve ;;
     past) on_machine machine ,branch=past ;;
+    aging) on_machine machine ,max_upload_lag=never ;;
     *) on_machine machine ;;
     esac
 }
@@ -132,6 +133,7 @@ empty_machine() {
 # pg_ctl looks only ten times a second.
 cold_start() {
     local start
+    sync -f "$T"
     start=$(now_ns)
     cold_mount
     spawn setpriv --reuid postgres --regid postgres --init-groups "$PGBIN/postgres" -D "$cluster" \
@@ -199,7 +201,7 @@ measure_start_and_scan() {
 time_lookups() {
     local gets goal=$(($2 * 8 / 10))
     gets=$(store_gets)
-    look_up_accounts $((cold_rows / 50000)) "$goal" >"$T/rates"
+    look_up_accounts $((cold_rows / 100000)) "$goal" >"$T/rates"
     if awk -v goal="$goal" 'END { exit $1 < goal }' "$T/rates"; then
         result "$1" "$(wc -l <"$T/rates")"
         result "$1-requests" $(($(awk 'END { print $2 }' "$T/rates") - gets))
@@ -258,16 +260,17 @@ restore_and_use() {
 
 # Each round of updates changes an eighth of the pages, and each unmount flushes them.
 age() {
-    local system=aged round
+    local system=aging round
     for round in 1 2 3 4; do
         cold_start
         test $round != 1 || quietly pagefs branch create -V "$T/remote" past || die 'no branch'
         query "UPDATE accounts SET balance = balance + 1 WHERE id IN (SELECT abs(hashint4(i +
             $round * $cold_rows) % $cold_rows) FROM generate_series(1, $cold_rows / 500) i)"
+        query 'VACUUM accounts' # or the first scan would write, too
         cold_stop
     done
     cold_mount
-    result "$cold_case-runs" "$(pagefs status --json -V "$T/remote" |
+    system=aged result "$cold_case-runs" "$(pagefs status --json -V "$T/remote" |
         jq '.branches[] | select(.name == "main") | .store.runs')"
     cold_umount
 }
@@ -308,11 +311,11 @@ case_bucket-cold() {
 }
 case_bucket-cold-limited() {
     cold_case=bucket-cold-limited cold_rows=10000000 cold_rounds=1 \
-        cold_bucket accounts 100 store restored aged past served
+        cold_bucket accounts 100 store restored served
 }
 case_bucket-cold-large() {
     cold_case=bucket-cold-large cold_rows=100000000 cold_rounds=1 \
-        cold_bucket accounts-large 100 store restored served
+        cold_bucket accounts-large 100 restored
 }
 case_bucket-cold-schema() {
     cold_case=bucket-cold-schema cold_rows=1000000 cold_rounds=$rounds \

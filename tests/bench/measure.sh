@@ -59,8 +59,8 @@ long=(history sustained sustained-copies sustained-slow transactions transaction
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
     pageserver-reads bucket-commits bucket-cold bucket-recovery remote)
 on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
-    volumes-misses alternating append load load-model bucket-cold-limited bucket-cold-large
-    bucket-cold-schema)
+    volumes-misses alternating append load load-model bucket-cold-limited bucket-cold-schema
+    bucket-cold-large)
 
 # The systems of a case unless BENCH_SYSTEMS is set. A case that isn't here runs only on pagefs.
 declare -A compared=(

@@ -263,8 +263,8 @@ FIGURES = [
     ),
     cold_table("1.5 GB, on an empty machine", "bucket-cold"),
     cold_table("the same at 100 MB/s a connection", "bucket-cold-limited",
-               "store", "restored", "aged", "past", "served", "download"),
-    cold_table("15 GB, at 100 MB/s", "bucket-cold-large", "store", "restored", "served", "download"),
+               "store", "restored", "served", "download"),
+    cold_table("15 GB, at 100 MB/s", "bucket-cold-large", "restored", "download"),
     cold_table("an application, at 100 MB/s", "bucket-cold-schema", "restored"),
     table(
         "the restored backup of 1.5 GB", {"restored": "restored"}, [],

@@ -12,7 +12,8 @@
 #define READER_AHEAD_BYTES (24 * MIB)
 
 #define START_LAYERS      48
-#define START_PAGES       256 /* of each file */
+#define SMALL_FILE_PAGES  1024 /* a segment of WAL has more */
+#define START_PAGES       256  /* of each small file */
 #define START_BYTES       (32 * MIB)
 #define START_LAYER_BYTES (8 * MIB)
 
@@ -131,22 +132,33 @@ static void choose_layers(struct start *start, struct pfs_run *const *runs, unsi
     }
 }
 
-/* A block that leads to another file, or to other keys, may contain whole small files. */
-static bool is_for_start(const struct pfs_layer_index *e)
+/* Whether the file in which a block begins has only low pages in this layer. */
+static bool is_of_small_file(const struct pfs_layer_index *e, const struct pfs_layer_index *end)
+{
+    const struct pfs_layer_index *last = e;
+
+    while (last + 1 < end && last[1].type == e->type && last[1].a == e->a &&
+           last->b < SMALL_FILE_PAGES)
+        last++;
+    return last->b < SMALL_FILE_PAGES;
+}
+
+/* A block that skips inodes may contain whole small files. */
+static bool is_for_start(const struct pfs_layer_index *e, const struct pfs_layer_index *end)
 {
     if (e->type != PFS_KEY_PAGE)
         return e->type < PFS_KEY_PAGE;
-    return e->b < START_PAGES || e[1].a != e->a;
+    return e[1].a > e->a + 1 || (e->b < START_PAGES && is_of_small_file(e, end));
 }
 
 /* Returns how many bytes it has prefetched. The layer's index is pinned. */
 static uint64_t prefetch_start_blocks(struct pfs_layer *layer, uint64_t max_bytes)
 {
-    const struct pfs_layer_index *index = layer->index;
+    const struct pfs_layer_index *index = layer->index, *end = index + layer->footer.blocks;
     uint64_t from = 0, to = 0, bytes = 0;
 
-    for (const struct pfs_layer_index *e = index; e < index + layer->footer.blocks; e++) {
-        if (!is_for_start(e))
+    for (const struct pfs_layer_index *e = index; e < end; e++) {
+        if (!is_for_start(e, end))
             continue;
         if (to == 0 || e->offset - to > CHEAP_BYTES / 2) {
             prefetch(layer, from, to, PFS_PREFETCH_GUESS);

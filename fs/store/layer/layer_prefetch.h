@@ -17,7 +17,7 @@ bool pfs_run_prefetch_keys(const struct pfs_run *run, const struct pfs_key *firs
                            const struct pfs_key *last, bool is_long, uint64_t *bytes);
 
 /* Prefetch what mounting a branch and starting a server will read: inodes, directories, and the
- * beginnings of files, in which a database has its catalogs. That is at most 32 MiB, plus the
+ * beginnings of small files, in which a database has its catalogs. That is at most 32 MiB, plus the
  * indexes of 48 layers. Waits for these indexes, which are requested together. */
 void pfs_runs_prefetch_start(struct pfs_run *const *runs, unsigned n_runs);
 
