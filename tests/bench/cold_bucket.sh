@@ -96,7 +96,7 @@ cold_mount() {
     case $system in
     s3backer)
         s3backer_up --size=$((cold_rows / 4000000 + 1))g --blockCacheFile="$T/machine.blocks" \
-            --blockCacheSize=$((cold_rows / 200))
+            --blockCacheSize=$((cold_rows / 200)) --blockCacheNoVerify
         mount -o loop,noatime "$T/blocks/file" "$T/s3backer" || die 'no ext4 on s3backer'
         cluster=$T/s3backer/db
         ;;
