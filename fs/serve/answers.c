@@ -68,6 +68,19 @@ static int add_digest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn ls
     return pfs_answer_add(answer, &v);
 }
 
+/* A call for chosen pages spans a whole group, even if it is a lookup of one page. */
+static void expect_pages(struct pfs_store *s, const struct pfs_call *c)
+{
+    const uint64_t chosen = c->to.a | c->to.b;
+    uint64_t first = 0, end = c->count;
+
+    if (c->to.type == PFS_PAGES_CHOSEN && chosen) {
+        first = (uint64_t)__builtin_ctzll(chosen);
+        end = 64 - (uint64_t)__builtin_clzll(chosen);
+    }
+    pfs_store_expect_pages(s, c->from.a, c->from.b + first, end - first, UINT64_MAX, c->lsn);
+}
+
 static int pages(struct pfs_store *s, const struct pfs_call *c, struct pfs_buf *answer)
 {
     const bool chosen = c->to.type == PFS_PAGES_CHOSEN;
@@ -77,7 +90,7 @@ static int pages(struct pfs_store *s, const struct pfs_call *c, struct pfs_buf *
 
     if (key.type != PFS_KEY_PAGE || c->count > (chosen ? 64 : PFS_CALL_PAGES_MAX))
         return pfs_fail(PFS_EINVAL, "a call for something other than pages, or for too many");
-    pfs_store_expect_pages(s, key.a, key.b, c->count, UINT64_MAX, c->lsn);
+    expect_pages(s, c);
     for (uint32_t i = 0; i < c->count && !err; i++, key.b++)
         if (!chosen || c->to.a >> i & 1)
             err = add_page(s, &key, c->lsn, answer);

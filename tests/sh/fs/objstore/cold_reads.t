@@ -125,7 +125,11 @@ umount_vol "$m"
 rm -rf "$T"/{a,cache}
 served_plain_up && ps_kill && rm -rf "$v" || bail 'no safekeepers'
 v=$T/a ps_home=$s ps_extra=(-o "cache_dir=$T/cache,nowarm")
-ps_start && elsewhere served branch=main,nodiskcache || bail 'no served mount'
+ps_start && elsewhere served "branch=main,cache=direct,cache_dir=$T/pages" || bail 'no served mount'
+read_page() { dd if="$T/served/table" of=/dev/null bs=8k skip="$1" count=1 status=none; }
+read_page 1000 && before=$(home .fetched_bytes) && read_page 9000
+ok 'a lookup through a pageserver fetches only its chunks' \
+    test $(($(home .fetched_bytes) - before)) -le $((4 << 16))
 ok 'a scan through an empty pageserver is foreseen' foresees "$T/served/table"
 ok '... is right' cmp "$T/want" "$T/served/table"
 within '... takes few requests, too' 150 150
