@@ -38,7 +38,7 @@ COLD_SYSTEMS = {
 }  # fmt: skip
 
 
-def cold_table(title: str, case: str, *systems: str) -> Table:
+def cold_table(title: str, case: str) -> Table:
     rows = [
         ("fill", "8 clients' lookups, until 80 % of their rate from the cache", "s"),
         ("fill-requests", "Requests until then", ""),
@@ -52,8 +52,8 @@ def cold_table(title: str, case: str, *systems: str) -> Table:
         ("start-requests", "GET requests until then", ""),
         ("start-unread", "Fetched until then, and not read", "MiB"),
     ]
-    columns = {system: COLD_SYSTEMS[system] for system in systems or COLD_SYSTEMS}
-    return table(title, columns, [], *((f"{case}-{name}", text, unit) for name, text, unit in rows))
+    named = ((f"{case}-{name}", text, unit) for name, text, unit in rows)
+    return table(title, COLD_SYSTEMS, [], *named)
 
 
 def load_rows(name: str, text: str) -> list[tuple[str, str, str]]:
@@ -262,10 +262,6 @@ FIGURES = [
         ("bucket-unsynced", "8 clients with `synchronous_commit=off`", "tps"),
     ),
     cold_table("1.5 GB, on an empty machine", "bucket-cold"),
-    cold_table("the same at 100 MB/s a connection", "bucket-cold-limited",
-               "store", "restored", "served", "download"),
-    cold_table("15 GB, at 100 MB/s", "bucket-cold-large", "restored", "download"),
-    cold_table("an application, at 100 MB/s", "bucket-cold-schema", "restored"),
     table(
         "the restored backup of 1.5 GB", {"restored": "restored"}, [],
         ("bucket-cold-first-start", "Its very first start, which begins a new timeline", "s"),
@@ -273,12 +269,6 @@ FIGURES = [
         ("bucket-cold-rate-memory", "Lookups from the kernel's cache", "1/s"),
         ("bucket-cold-memory", "Until 80 % of that, on an empty machine", "s"),
         ("bucket-cold-memory-cached", "The same with a full disk cache", "s"),
-    ),
-    table(
-        "after a bulk load", {"store": "bucket", "served": "served", "ext4": "ext4"}, [],
-        ("lost-pg_ctl", "From mounting on a new machine until `pg_ctl start` returns", "s"),
-        ("lost-start", "The same with `pagefs pg start`", "s"),
-        ("lost-replica", "A new replica on a new machine", "s"),
     ),
     table(
         "failover", WITH_EXT4, [],
