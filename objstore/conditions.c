@@ -15,7 +15,7 @@ struct step {
     int want;
 };
 
-/* Each trial has an object of its own, so the trials run at the same time. */
+/* Two sequences of conditional puts. Each uses its own object, so they can run in parallel. */
 #define TRIALS 2
 static const struct step trials[TRIALS][4] = {
     {

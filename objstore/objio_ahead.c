@@ -41,7 +41,7 @@ static bool merge(struct pfs_objio_wish *wish, const struct pfs_objio_range *ran
     return true;
 }
 
-/* Beyond WISHES_MAX, a wish is dropped, and its readers fetch what they need. */
+/* Queue a range. If the queue is full, it isn't prefetched, and readers fetch it themselves. */
 static void enqueue(struct pfs_obj_file *file, const struct pfs_objio_range *range,
                     enum pfs_prefetch need)
 {
@@ -70,7 +70,8 @@ static bool may_guess(struct pfs_obj_io *io)
     return io->account && pfs_fetch_account_may_guess(io->account);
 }
 
-/* The reader that announced a range has either passed it by now, or has ended. */
+/* A range that has been queued for long is probably no longer wanted. If it is, dropping it only
+ * makes its reader send a request. */
 static bool is_obsolete(struct pfs_obj_io *io, const struct pfs_objio_wish *wish,
                         enum pfs_prefetch need)
 {

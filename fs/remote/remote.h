@@ -73,7 +73,7 @@ struct pfs_remote_config {
     bool standby;    /* with takeover: fence only the writer that pfs_remote_open() has found */
     bool replicates; /* nothing is acknowledged before the root names safekeepers */
     bool offline;    /* if the store doesn't answer, use only local data until it does */
-    bool cold;       /* prefetch nothing before it is read */
+    bool cold;       /* prefetch neither hot layers nor what a start needs */
     struct pfs_problems *problems; /* borrowed, or NULL */
     /* Reports how much of each branch is in the root's layers. Called when a writer starts, and
      * after each root that it stores. Each time, the first call has branch 0, and the root's

@@ -25,7 +25,8 @@
 
 /* --- the directory ---------------------------------------------------------------------------- */
 
-/* The check takes five round trips, so the volumes of a bucket share its result. */
+/* Check that the store honours conditional writes. That takes five round trips, so the volumes of a
+ * bucket share the result. */
 static int check_store(struct pfs_remote *r, const struct pfs_obj_call *call)
 {
     struct pfs_remote_shared *shared = r->config.shared;

@@ -19,12 +19,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PFS_FILE_SCANS      16
-#define PFS_SCAN_READ_PAGES 16 /* a read of so many pages is no lookup */
+#define PFS_FILE_SCANS      16 /* scans that a store tracks at the same time */
+#define PFS_SCAN_READ_PAGES 16 /* a read of at least this many pages isn't a lookup */
 #define PFS_SCAN_GROWTH     16
-#define PFS_SCAN_STEP_PAGES 2048  /* prefetched at once */
-#define PFS_SCAN_PAGES_MAX  32768 /* of the window */
-/* The window is also limited to so many bytes as they are stored. */
+#define PFS_SCAN_STEP_PAGES 2048 /* the most pages that one step prefetches */
+/* How far prefetching may be ahead of a scan (its *window*): in pages, and in stored bytes. */
+#define PFS_SCAN_PAGES_MAX 32768
 #define PFS_SCAN_BYTES_MAX (UINT64_C(32) << 20)
 
 struct pfs_file_scan {

@@ -13,7 +13,8 @@ struct scanned_file {
     pfs_lsn lsn;
 };
 
-/* Blocks can be requested only when their index has arrived, so indexes are a window ahead. */
+/* A layer's blocks can be located only once its index has arrived, so indexes are prefetched
+ * further ahead than pages. */
 static bool prefetch_pages(void *ctx, uint64_t first, uint64_t end, uint64_t window_end,
                            uint64_t *bytes)
 {

@@ -276,7 +276,8 @@ int pfs_layer_hold(struct pfs_layer *layer)
     return pin(layer, false);
 }
 
-/* Damage is left to the readers that need the layer. */
+/* Load the index if that takes no request. Errors are ignored: a reader that needs the layer loads
+ * it again, and rebuilds or reports what is damaged. */
 static void load_if_at_hand(struct pfs_layer *layer)
 {
     struct pfs_layer_ahead ahead = {0};
