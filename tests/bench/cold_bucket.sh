@@ -311,11 +311,11 @@ case_bucket-cold() {
 }
 case_bucket-cold-limited() {
     cold_case=bucket-cold-limited cold_rows=10000000 cold_rounds=1 \
-        cold_bucket accounts 100 store restored served
+        cold_bucket accounts 100 store restored aged past served
 }
 case_bucket-cold-large() {
     cold_case=bucket-cold-large cold_rows=100000000 cold_rounds=1 \
-        cold_bucket accounts-large 100 restored
+        cold_bucket accounts-large 100 store restored aged past served
 }
 case_bucket-cold-schema() {
     cold_case=bucket-cold-schema cold_rows=1000000 cold_rounds=$rounds \
