@@ -149,7 +149,9 @@ static uint64_t memory_limit(const char *root, const char *process)
     while (*dir.s) {
         char *last = strrchr(dir.s + top_len, '/');
 
-        bytes = lower_to(lower_to(bytes, dir.s, "memory.max"), dir.s, "memory.limit_in_bytes");
+        bytes = lower_to(bytes, dir.s, "memory.max");
+        bytes = lower_to(bytes, dir.s, "memory.high"); /* above it, the kernel throttles */
+        bytes = lower_to(bytes, dir.s, "memory.limit_in_bytes");
         *(last ? last : dir.s) = '\0';
     }
     return bytes;

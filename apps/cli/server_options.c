@@ -96,10 +96,15 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
         {0},
     };
     const int code = cmd_options_and_operands(
-        cmd, argc, argv, options, (int)operands - o->operand_is_optional, (int)operands,
+        cmd, argc, argv, options, (int)operands - o->operand_is_optional,
+        o->takes_more_dumps ? argc : (int)operands,
         operands == 1 && !o->logical ? "which branch?" : pfs_path("it needs %s", cmd->usage).s);
 
     o->pg.port = (unsigned)port;
+    if (code < 0 && argc - optind > (int)operands) {
+        o->more_dumps = argv + optind + 1;
+        o->n_more_dumps = (unsigned)(argc - optind) - operands;
+    }
     if (code < 0 && isolated && cmd_pg_take_setting(&o->pg.settings, PFS_PG_ISOLATED "=on"))
         return cmd_fail(argv, CMD_FAILED);
     if (code < 0 && foreign_servers &&

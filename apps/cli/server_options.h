@@ -18,6 +18,11 @@ struct cmd_pg_options {
     const char *renew_after;
     bool ends_idle, watch;
 
+    /* For `import` and `dev init`: further operands may follow the first, and are returned here. */
+    bool takes_more_dumps;
+    char *const *more_dumps;
+    unsigned n_more_dumps;
+
     /* For `dev init`. */
     bool superuser, forget;
     bool operand_is_optional;

@@ -118,6 +118,13 @@ static bool is_running(const struct dev_project *p, const char *branch, struct p
     return out->pid != 0;
 }
 
+static bool is_run(const struct dev_project *p, const char *branch)
+{
+    const struct pfs_dev_record *record = dev_record_named(p, branch);
+
+    return record && record->run;
+}
+
 int dev_server_start_with(const struct dev_project *p, const char *branch,
                           const struct pfs_pg_cluster *c, const struct dev_start *how,
                           struct pfs_pg_started *out)
@@ -144,6 +151,9 @@ int dev_server_start_with(const struct dev_project *p, const char *branch,
      * and so change another branch's data. */
     if (!err)
         err = pfs_pg_settings_add(&o.settings, "cron.use_background_workers=on");
+    /* A clone can't lead from the volume to the filesystem of a run's scratch databases. */
+    if (!err && is_run(p, branch) && atoi(found.version) >= 18)
+        err = pfs_pg_settings_add(&o.settings, "file_copy_method=copy");
     if (!err && how->may_run_jobs)
         err = pfs_dev_pgconf_add_arming_settings(&found, &o.settings);
     if (!err && !has_own_tls(&found, &o.settings)) /* some drivers insist on TLS */

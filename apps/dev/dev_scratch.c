@@ -13,6 +13,7 @@
 #include "apps/dev/dev_database.h"
 #include "base/backoff.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/cpu_limit.h"
 #include "base/notice.h"
 #include "base/remove_tree.h"
@@ -22,6 +23,7 @@
 #define MEMORY_DIR   "/dev/shm"
 #define MEMORY_NAME  "pagefs-run-"
 #define SPARE_BYTES  (UINT64_C(2) << 30)
+#define SWEEP_NS     PFS_NS_PER_S
 #define SPARE_COPIES 4 /* of the cluster's databases: parallel tests may each clone the largest */
 
 /* --- memory ----------------------------------------------------------------------------------- */
@@ -119,15 +121,22 @@ void dev_scratch_watch(void *scratch)
 {
     struct dev_scratch *s = scratch;
 
+    if (s->next_sweep_ns && pfs_mono_ns() >= s->next_sweep_ns) {
+        /* After a failure, the next attempt will do. */
+        (void)!pfs_pg_scratch_free_dropped(s->cluster, path_in(s, "memory").s);
+        s->next_sweep_ns = pfs_mono_ns() + SWEEP_NS;
+    }
     if (!s->uses_memory || free_memory_bytes() >= s->needed_bytes)
         return;
     s->uses_memory = false;
-    if (use_dir(s, path_in(s, "disk").s))
+    if (use_dir(s, path_in(s, "disk").s)) {
         pfs_notice("warning: memory is short, but new databases still go there: %s",
                    pfs_err_message());
-    else
-        pfs_notice("Memory is short, so further databases go to disk. If one that is in memory "
-                   "runs out of space, use `pagefs dev run --no-scratch`.");
+        return;
+    }
+    s->next_sweep_ns = pfs_mono_ns();
+    pfs_notice("Memory is short, so further databases go to disk. If one that is in memory runs "
+               "out of space, use `pagefs dev run --no-scratch`.");
 }
 
 /* --- keeping ---------------------------------------------------------------------------------- */

@@ -20,6 +20,8 @@ struct dev_scratch {
     struct pfs_path entry;
     uint64_t needed_bytes; /* free memory, for further databases to go there */
     bool uses_memory;      /* new databases go there */
+    /* Once they no longer do: when to look there for dropped ones, in monotonic time. */
+    uint64_t next_sweep_ns;
 };
 
 /* Call this when the run's server has started. Borrows the cluster. Errors: those of files; the

@@ -15,7 +15,7 @@
 #include "pg/import/import.h"
 
 /* Call `work` with a temporary branch at a point, which may be NULL. Returns the exit code. */
-static int on_temp_branch(char **argv, const char *volume, const char *point,
+static int on_temp_branch(int argc, char **argv, const char *volume, const char *point,
                           int (*work)(void *ctx, const struct pfs_temp_branch *branch,
                                       const char *target),
                           void *ctx)
@@ -30,7 +30,7 @@ static int on_temp_branch(char **argv, const char *volume, const char *point,
         (void)!pfs_canceled();
         return cmd_fail(argv, CMD_FAILED);
     }
-    code = work(ctx, &branch, argv[optind + 1]) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    code = work(ctx, &branch, argv[argc - 1]) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
     return pfs_temp_branch_end(&branch) ? cmd_fail(argv, CMD_FAILED) : code;
 }
 
@@ -99,6 +99,8 @@ static struct pfs_pg_import import_for(const struct cmd_pg_options *o)
         .excluded_schemas = *o->excluded_schemas.s ? o->excluded_schemas.s : NULL,
         .excluded_extensions = *o->excluded_extensions.s ? o->excluded_extensions.s : NULL,
         .locale = o->locale,
+        .more_dumps = o->more_dumps,
+        .n_more_dumps = o->n_more_dumps,
         .initdb = o->initdb,
         .adjust = o->adjust,
         .adjust_ctx = o->adjust_ctx,
@@ -134,18 +136,18 @@ int cmd_import_quietly(struct cmd_pg_options *o, const char *source, const char 
 
 static int run_import(const struct cmd *cmd, int argc, char **argv)
 {
-    struct cmd_pg_options o = {.consent.names = PFS_PG_IMPORT_OBSTACLES};
+    struct cmd_pg_options o = {.consent.names = PFS_PG_IMPORT_OBSTACLES, .takes_more_dumps = true};
     char *volume = NULL;
     int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
     struct pfs_path source;
     struct importing job = {.im = import_for(&o), .json = o.json};
 
     if (code < 0 && pfs_pg_import_find(&job.im, cmd_hide_argument(argv[optind], &source),
-                                       argv[optind + 1], &o.pg, &volume))
+                                       argv[argc - 1], &o.pg, &volume))
         code = cmd_fail(argv, CMD_FAILED);
     job.volume = volume;
     if (code < 0)
-        code = on_temp_branch(argv, volume, NULL, import_to, &job);
+        code = on_temp_branch(argc, argv, volume, NULL, import_to, &job);
     if (code == CMD_OK && job.result)
         code = cmd_print_json(argv, json_incref(job.result), false);
     if (code == CMD_OK && job.im.has_failures)
@@ -161,14 +163,15 @@ const struct cmd cmd_import = {
     .name = "import",
     .from = CMD_FIRST_OPERAND,
     .summary = "bring an existing cluster into a volume",
-    .usage = "DATADIR|CONNINFO|DUMP VOLUME [--switch-over | --original] [--logical] [--replace]",
+    .usage = "DATADIR|CONNINFO|DUMP... VOLUME [--switch-over | --original] [OPTION...]",
     .help = "Copy a Postgres cluster, stopped or running, with its tablespaces, WAL and\n"
             "configuration into the default branch of VOLUME, which is created if it doesn't\n"
             "exist. CONNINFO, such as 'host=db1 user=postgres', must name a role with\n"
             "REPLICATION. After an interruption, run the same command again to resume.\n"
             "The result is a copy, unless you give --switch-over or --original.\n"
             "A DUMP is what pg_dump or pg_dumpall has written, in any format, or a script for\n"
-            "psql. It may be compressed, or in a zip or tar file; - is standard input.\n",
+            "psql. It may be compressed, or in a zip or tar file; - is standard input.\n"
+            "Several are loaded in the order given, and so is a directory of numbered ones.\n",
     .exit_codes = "0 imported, 1 it failed, 2 wrong usage, 4 imported with --keep-going, but some "
                   "statements failed",
     .shared_options = "switch-over logical replace force exclude-schema exclude-extension locale "
@@ -223,7 +226,7 @@ static int run_export(const struct cmd *cmd, int argc, char **argv)
     if (code < 0)
         code = pfs_find_volume(o.volume, &volume)
                    ? cmd_fail(argv, CMD_FAILED)
-                   : on_temp_branch(argv, volume, argv[optind], export_to, &job);
+                   : on_temp_branch(argc, argv, volume, argv[optind], export_to, &job);
     if (code == CMD_OK && *job.cluster.data) /* not after --help */
         code = print_exported(argv, &o, &job.cluster);
     pfs_pg_settings_release(&o.pg.settings);

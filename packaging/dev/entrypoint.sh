@@ -212,6 +212,8 @@ initialize() {
     local data=$1 locale=$2
     shift 2
     trap stop_everything EXIT
+    test ! -e "$SCRIPTS" || ls "$SCRIPTS/" >/dev/null || die "the user $(id -un) can't list" \
+        "$SCRIPTS: on the host, run chmod -R a+rX on the folder that is mounted there"
     say "initializing a cluster of Postgres $PG_MAJOR"
     run_initdb "$locale"
     : "${POSTGRES_HOST_AUTH_METHOD:=$(postgres -C password_encryption "$@")}"
@@ -262,7 +264,8 @@ mention_differences() {
     done
     test -z "${POSTGRES_INITDB_WALDIR-}" || say 'POSTGRES_INITDB_WALDIR has no effect here'
     case ${POSTGRES_HOST_AUTH_METHOD-} in
-    '' | scram-sha-256 | md5 | password) ;;
+    '' | scram-sha-256 | md5) ;;
+    password) say 'clients are never asked for a plain password here, but for SCRAM or MD5' ;;
     trust) say 'warning: with trust, whoever reaches the port can log in as any role' ;;
     *) say "POSTGRES_HOST_AUTH_METHOD=$POSTGRES_HOST_AUTH_METHOD has no effect: passwords apply" ;;
     esac
@@ -416,6 +419,7 @@ start() {
     # The variables get their defaults again when a cluster is made.
     test -n "$has_user" || unset POSTGRES_USER
     test -z "$only_file" || unset POSTGRES_DB
+    trap '' HUP # it tells Postgres to reload its configuration, and must not end the container
     # The URL has the password, which doesn't belong in the container's log.
     exec pagefs dev up --foreground --listen "$host:$port" --insecure >/dev/null
 }

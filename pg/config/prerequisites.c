@@ -1,6 +1,7 @@
 #include "pg/config/prerequisites.h"
 #include "pg/config/cluster_config.h"
 
+#include <fnmatch.h>
 #include <locale.h>
 #include <string.h>
 
@@ -92,6 +93,26 @@ bool pfs_pg_has_locale(const char *name)
     return true;
 }
 
+/* The C library's names are like de_DE.UTF-8. Windows has German_Germany.1252 or de-DE, and macOS
+ * also plain UTF-8. */
+int pfs_pg_lacks_locale(const char *name, bool can_replace)
+{
+    const bool is_packaged =
+        fnmatch("[a-z][a-z]?([a-z])_[A-Z][A-Z]?([.@]*)", name, FNM_EXTMATCH) == 0;
+
+    if (is_packaged)
+        return pfs_fail(PFS_ENOENT,
+                        "the source uses the locale %s, which this machine lacks: install the "
+                        "package locales-all%s",
+                        name,
+                        can_replace ? ", or give --locale C.UTF-8, which sorts differently" : "");
+    return pfs_fail(PFS_ENOENT,
+                    "the source uses the locale %s, which Linux doesn't have: %s --locale C.UTF-8, "
+                    "or another that `locale -a` lists; text may then sort differently",
+                    name,
+                    can_replace ? "give" : "load a dump of it with `pagefs import`, and give");
+}
+
 int pfs_pg_check_locales(struct pfs_pg_session *source, bool of_all)
 {
     const int err = pfs_pg_sql(source,
@@ -103,10 +124,7 @@ int pfs_pg_check_locales(struct pfs_pg_session *source, bool of_all)
         const char *name = pfs_pg_sql_value(source, i, 0);
 
         if (!pfs_pg_has_locale(name))
-            return pfs_fail(PFS_ENOENT,
-                            "the source uses the locale %s, which this machine lacks: install the "
-                            "package locales-all",
-                            name);
+            return pfs_pg_lacks_locale(name, false);
     }
     return err;
 }

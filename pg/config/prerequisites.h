@@ -17,6 +17,8 @@ int pfs_pg_check_extension_names(const struct pfs_pg_cluster *c, json_t *names,
                                  bool can_exclude) PFS_MUST_USE;
 /* Whether the C library has this locale. */
 bool pfs_pg_has_locale(const char *name);
+/* Returns the error for a locale that this machine lacks. can_replace: the command has --locale. */
+int pfs_pg_lacks_locale(const char *name, bool can_replace);
 /* Check the locales of the session's database, or of all databases. */
 int pfs_pg_check_locales(struct pfs_pg_session *source, bool of_all) PFS_MUST_USE;
 

@@ -1,12 +1,16 @@
 /* The parts of a logical import. Every kind of dump becomes a stream of SQL, which is read twice:
  *
+ *     dump_files.c    which files are loaded, and in which order
  *     dump_source.c   a file, a pipe, a directory or a server, as SQL
  *     dump_unpack.c   the dump within a package: a zip or tar file
  *     dump_survey.c   first pass: is it complete, and what does it need?
  *     dump_adapt.c    second pass: change or leave out what can't apply to this cluster,
  *     dump_load.c     and run the rest
- *     dump_psql.c     instead of those two: a script that only psql can run
- *     dump_vacuum.c   afterwards: analyze and freeze all tables */
+ *     dump_jobs.c     in several sessions where that is safe
+ *     dump_psql.c     instead of those three: a script that only psql can run
+ *     dump_vacuum.c   afterwards: analyze and freeze all tables
+ *
+ * import_dump.c makes the cluster for them, outside the volume if it can, and then copies it in. */
 #ifndef PFS_PG_IMPORT_DUMP_H
 #define PFS_PG_IMPORT_DUMP_H
 
@@ -15,6 +19,7 @@
 #include "pg/cluster/roles.h"
 #include "pg/import/dump_script.h"
 #include "pg/import/import.h"
+#include "pg/scratch/load_directory.h"
 
 #define PFS_DUMP_PORT       "5432" /* only a part of the private socket's name */
 #define PFS_DUMP_HEAD_BYTES 512    /* enough to recognize a file */
@@ -25,11 +30,9 @@ struct pfs_dump_target {
     const char *port, *role, *database;
 };
 
-struct pfs_dump {
-    struct pfs_pg_import *im;
-    const struct pfs_dump_target *target; /* NULL: the dump is loaded into a new cluster */
-
-    /* The source. */
+/* One file of the import, or its server. */
+struct pfs_dump_source {
+    struct pfs_path path;       /* as it was given; "-": standard input; "": the server */
     int fd;                     /* the dump's file or directory; -1: dump the server of im->conn */
     uint64_t size_bytes;        /* of a file, or 0 */
     const char *format;         /* pg_restore's option for an archive, or NULL */
@@ -43,19 +46,34 @@ struct pfs_dump {
     struct pfs_path file; /* the script's path relative to `cwd_fd`; "" if it has none */
     bool uses_cwd;
 
+    /* Results of the survey. */
+    struct pfs_path database; /* in which it begins: the one in which the previous file has ended */
+    bool needs_psql;          /* it has psql commands that pg_dump doesn't write */
+};
+
+struct pfs_dump {
+    struct pfs_pg_import *im;
+    const struct pfs_dump_target *target; /* NULL: the dump is loaded into a new cluster */
+
+    struct pfs_dump_source *sources;
+    size_t n_sources;
+    struct pfs_dump_source *source; /* the current one, on which the functions below work */
+
     /* Results of the survey. The JSON objects are keyed by name. */
     json_t *roles;      /* roles to create; the value is true for a superuser */
     json_t *extensions; /* the value is the name of the extension's database */
     json_t *schemas;
     uint64_t n_relations;
-    bool needs_psql; /* the dump has psql commands that pg_dump doesn't write */
+    uint64_t least_bytes;   /* the size of the sources, which the cluster will probably exceed */
+    bool is_all_by_pg_dump; /* as far as their comments tell */
     /* The dump's encoding, if it is valid for a database and isn't UTF8; otherwise "". */
     char encoding[PFS_DUMP_ENCODING_SIZE];
     atomic_bool keeps_encoding; /* the new cluster has that encoding, and not UTF8 */
 
     /* The load. */
-    struct pfs_pg_role superuser; /* the one that initdb has made */
-    atomic_bool starts_over;      /* the load has failed, and is to be retried in another way */
+    struct pfs_load_directory *outside; /* where the cluster is; NULL: on the mount */
+    struct pfs_pg_role superuser;       /* the one that initdb has made */
+    atomic_bool starts_over;  /* the load has failed, and is to be retried in another way */
     struct pfs_path replaced; /* the database name in the dump that the target replaces; or "" */
     bool has_created, has_told_tablespaces;
     struct pfs_progress progress;
@@ -66,11 +84,18 @@ struct pfs_dump {
  * it half loaded. */
 int pfs_dump_into(struct pfs_pg_import *im, const struct pfs_dump_target *target) PFS_MUST_USE;
 
-/* Open the dump: the file im->backup, or the server of im->conn. Call pfs_dump_close() even after
- * an error. */
+/* Whether a path names a dump or a directory of scripts, rather than a cluster. */
+bool pfs_dump_is_at(const char *path);
+/* Whether a file's name ends as that of a dump or a script does. */
+bool pfs_dump_has_name_of_dump(const char *name);
+/* Fill in d->sources, which the caller frees. Errors: PFS_EINVAL a directory's scripts have no
+ * order. */
+int pfs_dump_list_sources(struct pfs_dump *d) PFS_MUST_USE;
+
+/* Open the current source. Call pfs_dump_close() even after an error. */
 int pfs_dump_open(struct pfs_dump *d) PFS_MUST_USE;
 void pfs_dump_close(struct pfs_dump *d);
-/* Run a program as the cluster's owner, with the output of d->decoder as its input. */
+/* Run a program as the cluster's owner, with the output of the decoder as its input. */
 int pfs_dump_feed(const struct pfs_dump *d, struct pfs_child *program) PFS_MUST_USE;
 /* Call `each` for every statement. With `is_survey`, statements that load data may be missing. */
 int pfs_dump_read(const struct pfs_dump *d, bool is_survey,
@@ -101,7 +126,7 @@ struct pfs_dump_named pfs_dump_named_by(const struct pfs_dump_script *s);
 int pfs_dump_open_named(struct pfs_dump *d, int script_dir_fd, const struct pfs_dump_named *named,
                         int *fd, int *dir_fd) PFS_MUST_USE;
 
-/* Run the first pass over the dump.
+/* Run the first pass over all sources. After an error, the current one is its cause, or NULL.
  * Errors: PFS_EINVAL the dump is incomplete; PFS_ENOENT this machine lacks something that it
  * needs. */
 int pfs_dump_survey(struct pfs_dump *d) PFS_MUST_USE;
@@ -122,7 +147,7 @@ bool pfs_dump_is_utf8(const char *encoding);
 struct pfs_path pfs_dump_connects_to(const struct pfs_dump_script *s);
 
 /* These need the new cluster's server to be running. pfs_dump_connect() opens a session as its
- * superuser. The other two load the dump, directly or through psql. */
+ * superuser. The other two load the current source, directly or through psql. */
 int pfs_dump_connect(const struct pfs_dump *d, const char *database,
                      struct pfs_pg_session **out) PFS_MUST_USE;
 int pfs_dump_load(struct pfs_dump *d) PFS_MUST_USE;

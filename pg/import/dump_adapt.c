@@ -106,7 +106,7 @@ static bool is_needless(const struct pfs_dump *d, const struct pfs_dump_script *
 /* A plain dump keeps its publications, as it does with psql. */
 static bool omits_replication(struct pfs_dump *d, const struct pfs_dump_script *s)
 {
-    if (!subject_of(s, "SUBSCRIPTION") && (d->decoder || !subject_of(s, "PUBLICATION")))
+    if (!subject_of(s, "SUBSCRIPTION") && (d->source->decoder || !subject_of(s, "PUBLICATION")))
         return false;
     pfs_progress_clear(&d->progress);
     if (pfs_dump_has(s, 0, "CREATE"))
@@ -193,13 +193,7 @@ int pfs_dump_adapt_locales(const struct pfs_dump *d, struct pfs_dump_script *s)
         if (is_option ? pfs_pg_has_locale(pfs_dump_value(s, i).s) : !is_missing_collation(s, i))
             continue;
         if (!other)
-            return pfs_fail(PFS_ENOENT,
-                            "the source uses the locale %s, which this machine lacks: install the "
-                            "package locales-all%s",
-                            pfs_dump_value(s, i).s,
-                            d->im->fill || d->target
-                                ? ""
-                                : ", or give --locale C.UTF-8, which sorts differently");
+            return pfs_pg_lacks_locale(pfs_dump_value(s, i).s, !d->im->fill && !d->target);
         err = pfs_dump_replace(
             s, i, is_option ? pfs_path("'%s'", fitting_locale(s, other)).s : "\"default\"");
     }

@@ -1,21 +1,29 @@
-/* Runs a dump's statements in order, in one session. In a large dump, two kinds of work are
- * gathered into batches, which several sessions share: the rows of one table, and consecutive
- * indexes. A batch is complete before any other statement runs. */
+/* Runs a dump's statements in order, in the main session. Two kinds of them become jobs for other
+ * sessions (dump_jobs.h): the rows of large tables, and indexes. Jobs of one kind run at the same
+ * time. Any other statement waits until they are done, except for the rows of a small table.
+ *
+ * A table's rows are loaded as `pg_restore -j` does it, in one transaction with a TRUNCATE. They
+ * then need no WAL, and can be frozen at once. Only a very large table's later rows are split into
+ * several jobs, or the reader would have to wait for one session. */
+#include <assert.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
+#include "base/cpu_limit.h"
 #include "base/notice.h"
-#include "base/parallel.h"
 #include "pg/import/dump.h"
+#include "pg/import/dump_jobs.h"
 #include "pg/sql/sql_bulk.h"
 
-#define LARGE_BYTES  (8 << 20) /* below this, more sessions cost more than they save */
-#define CHUNK_BYTES  (2 << 20)
-#define BUFFER_MAX   ((size_t)INT_MAX)
-#define JOBS_MAX     32
-#define SESSIONS_MAX 8
+#define PIECE_BYTES     (256 << 10) /* of rows; a table that has fewer isn't worth a job */
+#define AHEAD_BYTES_MAX (256 << 20) /* of rows that wait for their sessions */
+#define AHEAD_PART      16          /* of the memory, if that is less */
+#define LATER_JOB_PART  16          /* of those bytes, in each of a table's later jobs */
+#define LARGE_BYTES     (8 << 20)   /* of a script by hand, from which on its indexes are jobs */
+#define BUFFER_MAX      ((size_t)INT_MAX)
 
 #define STATES_MISSING "3F000 42P01 42883 42704 42703" /* schema, table, function, type, column */
 #define STATES_UNKNOWN "42601 42704 22023" /* syntax, a role or setting, a setting's value */
@@ -30,20 +38,19 @@
 #define OWN_ENCODING                                                                               \
     "select pg_catalog.set_config('client_encoding', pg_catalog.getdatabaseencoding(), false)"
 
-struct job {
-    char *sql;
-    struct pfs_buf rows; /* of a COPY */
-    struct pfs_path title;
-};
+enum pending { NO_JOBS, ROW_JOBS, INDEX_JOBS };
 
 struct load {
     struct pfs_dump *dump;
-    struct pfs_pg_session *session;
-    struct pfs_buf settings; /* the statements that make another session like that one */
-    bool lacks_conversion;   /* from the dump's encoding to that of the session's database */
-    struct job jobs[JOBS_MAX];
-    unsigned n_jobs;
-    atomic_uint next_job;
+    struct pfs_pg_session *session; /* the main one */
+    bool lacks_conversion;          /* from the dump's encoding to that of the session's database */
+    size_t ahead_bytes;
+    struct pfs_dump_jobs *jobs; /* NULL until there is one */
+    enum pending pending;
+    /* These change only while no job is pending; a worker then opens its own session. */
+    struct pfs_path database;
+    struct pfs_buf settings; /* the statements that make another session like the main one */
+    struct pfs_pg_session *workers[PFS_DUMP_WORKERS_MAX];
 };
 
 /* --- sessions --------------------------------------------------------------------------------- */
@@ -59,9 +66,9 @@ int pfs_dump_connect(const struct pfs_dump *d, const char *database, struct pfs_
                               database, out);
 }
 
-static int open_session(const struct load *l, const char *database, struct pfs_pg_session **out)
+static int open_session(const struct load *l, struct pfs_pg_session **out)
 {
-    const int err = pfs_dump_connect(l->dump, database, out);
+    const int err = pfs_dump_connect(l->dump, l->database.s, out);
 
     return err ? err
                : pfs_pg_sql_runf(*out, "%s; set search_path = \"$user\", public; %.*s",
@@ -69,17 +76,27 @@ static int open_session(const struct load *l, const char *database, struct pfs_p
                                  l->settings.len ? (const char *)l->settings.data : "");
 }
 
+static void close_workers(struct load *l)
+{
+    assert(l->pending == NO_JOBS);
+    for (unsigned i = 0; i < PFS_DUMP_WORKERS_MAX; i++)
+        pfs_pg_sql_close(&l->workers[i]);
+}
+
 static int switch_to(struct load *l, const char *database)
 {
+    close_workers(l);
     pfs_pg_sql_close(&l->session);
+    l->database = pfs_path("%s", database);
     l->lacks_conversion = false;
-    return open_session(l, database, &l->session);
+    return open_session(l, &l->session);
 }
 
 static int remember(struct load *l, const char *sql)
 {
     const int err = pfs_buf_add(&l->settings, sql, strlen(sql));
 
+    close_workers(l);
     return err ? err : pfs_buf_add(&l->settings, "\n;", 2);
 }
 
@@ -192,90 +209,130 @@ static int run(const struct load *l, struct pfs_pg_session *session, const char 
 /* The line helps only in a file that the user can open. */
 static struct pfs_path title_of(const struct load *l, const struct pfs_dump_script *s)
 {
-    if (!l->dump->decoder)
+    if (!l->dump->source->decoder)
         return pfs_dump_title(s);
     return pfs_path("line %llu: %s", (unsigned long long)s->first_line, pfs_dump_title(s).s);
 }
 
-/* --- batches ---------------------------------------------------------------------------------- */
+/* --- jobs ------------------------------------------------------------------------------------- */
 
-static int run_job(const struct load *l, struct pfs_pg_session *session, const struct job *job)
+/* If the table is empty, begin a transaction in which it counts as new. A table that a foreign key
+ * refers to has triggers, and can't be truncated. Returns 1 if the transaction has begun, or 0. */
+static int begin_as_new(struct pfs_pg_session *session, const char *table)
 {
-    int err = run(l, session, job->sql, job->title.s);
+    struct pfs_path name;
+    int err = pfs_pg_sql(session,
+                         "select oid::pg_catalog.regclass from pg_catalog.pg_class "
+                         "where oid = pg_catalog.to_regclass($1) and relkind = 'r' and not "
+                         "relhastriggers and pg_catalog.has_table_privilege(oid, 'truncate')",
+                         table, name.s, sizeof(name.s));
 
-    if (err || !job->rows.max)
-        return err < 0 ? err : 0;
-    err = pfs_pg_sql_put_rows(session, job->rows.data, job->rows.len, true);
-    return err ? failed(l, session, err, job->title.s) : 0;
+    if (err || !*name.s) /* if something is wrong, COPY will say so */
+        return 0;
+    /* Another job may have rows for the same table, so the lock comes before the check. */
+    err = pfs_pg_sql_runf(session, "begin; lock table only %s", name.s);
+    if (!err)
+        err = pfs_pg_sql(session, "select pg_catalog.pg_relation_size($1) = 0", name.s, NULL, 0);
+    if (err || !pfs_pg_sql_is_true(session, 0))
+        return err ? err : pfs_pg_sql_runf(session, "commit");
+    err = pfs_pg_sql_runf(session, "truncate only %s", name.s);
+    return err ? err : 1;
 }
 
-static int work(void *load, unsigned worker)
+/* Returns 1 if the load goes on without these rows. */
+static int copy_rows(const struct load *l, struct pfs_pg_session *session,
+                     const struct pfs_dump_job *job, const char *sql)
+{
+    struct pfs_buf rows;
+    const int left_out = run(l, session, sql, job->title);
+    int err = 0, more;
+
+    if (left_out < 0)
+        return left_out;
+    while ((more = pfs_dump_jobs_take_rows(l->jobs, job, &rows)) == 1) {
+        err = left_out ? 0 : pfs_pg_sql_put_rows(session, rows.data, rows.len, false);
+        pfs_buf_release(&rows);
+        if (err) /* the server reports a bad row only at the end, so the session has failed */
+            return pfs_context(err, "%s", job->title);
+    }
+    if (more < 0 || left_out)
+        return more < 0 ? more : 1;
+    err = pfs_pg_sql_put_rows(session, NULL, 0, true);
+    return err ? failed(l, session, err, job->title) : 0;
+}
+
+/* After a failure, COMMIT rolls back. */
+static int copy_frozen(const struct load *l, struct pfs_pg_session *session,
+                       const struct pfs_dump_job *job)
+{
+    char *sql;
+
+    if (asprintf(&sql, "%s\n(freeze)", job->sql) < 0)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    const int err = copy_rows(l, session, job, sql);
+
+    free(sql);
+    return err < 0 ? err : pfs_pg_sql_runf(session, "commit");
+}
+
+static int run_job(void *load, unsigned worker, const struct pfs_dump_job *job)
 {
     struct load *l = load;
-    struct pfs_pg_session *own = NULL;
-    int err = worker ? open_session(l, pfs_pg_sql_database(l->session), &own) : 0;
+    int err = l->workers[worker] ? 0 : open_session(l, &l->workers[worker]);
+    struct pfs_pg_session *session = l->workers[worker];
 
-    for (unsigned i; !err && (i = l->next_job++) < l->n_jobs;)
-        err = run_job(l, worker ? own : l->session, &l->jobs[i]);
+    if (!err && *job->empty_table)
+        err = begin_as_new(session, job->empty_table);
+    if (err < 0)
+        return pfs_context(err, "%s", job->title);
+    if (err == 1)
+        err = copy_frozen(l, session, job);
+    else if (job->has_rows)
+        err = copy_rows(l, session, job, job->sql);
+    else
+        err = run(l, session, job->sql, job->title);
+    return err < 0 ? err : 0;
+}
+
+static int await_jobs(struct load *l)
+{
+    const int err = l->pending == NO_JOBS ? 0 : pfs_dump_jobs_await(l->jobs);
+
+    if (!err)
+        l->pending = NO_JOBS;
+    return err;
+}
+
+static int add_job(struct load *l, const struct pfs_dump_script *s, enum pending kind,
+                   const char *empty_table)
+{
+    const struct pfs_path title = title_of(l, s);
+    const struct pfs_dump_job job = {pfs_dump_sql(s), title.s, empty_table, kind == ROW_JOBS};
+    const int err = l->jobs ? 0 : pfs_dump_jobs_create(l->ahead_bytes, run_job, l, &l->jobs);
+
+    assert(l->pending == NO_JOBS || l->pending == kind);
     if (err)
-        l->next_job = l->n_jobs;
-    pfs_pg_sql_close(&own);
-    return err;
+        return err;
+    l->pending = kind;
+    return pfs_dump_jobs_add(l->jobs, &job);
 }
 
-static void drop_jobs(struct load *l)
+/* Run a query for a boolean in the main session. An aborted transaction there means "no". */
+static int ask(struct load *l, const char *sql, const char *arg, bool *out)
 {
-    for (unsigned i = 0; i < l->n_jobs; i++) {
-        free(l->jobs[i].sql);
-        pfs_buf_release(&l->jobs[i].rows);
-    }
-    l->next_job = l->n_jobs = 0;
-}
+    const int err = pfs_pg_sql_run(l->session, sql, arg != NULL, &arg);
 
-static int run_batch(struct load *l)
-{
-    if (l->n_jobs == 0)
-        return 0;
-    const long cpus = sysconf(_SC_NPROCESSORS_ONLN);
-    const unsigned most = cpus < 2 ? 2 : cpus > SESSIONS_MAX ? SESSIONS_MAX : (unsigned)cpus;
-    const unsigned n = l->n_jobs < most ? l->n_jobs : most;
-    const int err = pfs_parallel(n, n, work, l);
-
-    drop_jobs(l);
-    return err;
-}
-
-static int add_job(struct load *l, struct pfs_dump_script *s)
-{
-    struct job *job = &l->jobs[l->n_jobs++];
-    int err = 0;
-
-    *job = (struct job){.sql = strdup(pfs_dump_sql(s)), .title = title_of(l, s)};
-    if (!job->sql)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    if (s->has_rows) {
-        pfs_buf_init(&job->rows, BUFFER_MAX);
-        err = pfs_dump_rows(s, &job->rows, CHUNK_BYTES);
-    }
-    return err || l->n_jobs < JOBS_MAX ? err : run_batch(l);
-}
-
-/* Other sessions see neither an open transaction nor temporary tables. Triggers and foreign keys
- * may depend on the order of rows; pg_dump creates them later. */
-static int may_share(struct load *l, bool has_rows, bool *may)
-{
-    const int err = pfs_pg_sql_runf(
-        l->session, "select now() = statement_timestamp() and pg_my_temp_schema() = 0 %s",
-        has_rows ? "and not exists (select from pg_trigger t join pg_class c on c.oid = tgrelid "
-                   "where not exists (select from pg_depend where deptype = 'e' "
-                   "and (classid, objid) = (c.tableoid, c.oid)))"
-                 : "");
-
-    *may = !err && pfs_pg_sql_is_true(l->session, 0);
+    *out = !err && pfs_pg_sql_is_true(l->session, 0);
     return err == PFS_EIO && has_state(l->session, STATE_ABORTED) ? 0 : err;
 }
 
-/* --- statements ------------------------------------------------------------------------------- */
+/* Other sessions see neither an open transaction nor temporary tables. */
+static int is_shareable(struct load *l, bool *out)
+{
+    return ask(l, "select now() = statement_timestamp() and pg_my_temp_schema() = 0", NULL, out);
+}
+
+/* --- rows ------------------------------------------------------------------------------------- */
 
 /* The decoder shares the file's offset with us. */
 static void show_progress(struct load *l, const struct pfs_dump_script *s)
@@ -285,50 +342,108 @@ static void show_progress(struct load *l, const struct pfs_dump_script *s)
 
     if (!l->dump->progress.on)
         return;
-    if (d->size_bytes)
-        snprintf(part, sizeof(part), " (%u %%)",
-                 (unsigned)((uint64_t)lseek(d->fd, 0, SEEK_CUR) * 100 / d->size_bytes));
+    if (d->source->size_bytes)
+        snprintf(
+            part, sizeof(part), " (%u %%)",
+            (unsigned)((uint64_t)lseek(d->source->fd, 0, SEEK_CUR) * 100 / d->source->size_bytes));
     pfs_progress_show(&l->dump->progress, "%llu MiB read%s: %.50s",
                       (unsigned long long)(s->read_bytes >> 20), part, pfs_dump_title(s).s);
 }
 
-/* Send rows in the main session, up to about that many bytes. */
-static int send_rows(struct load *l, struct pfs_dump_script *s, uint64_t bytes)
+/* The text of the name in COPY TABLE (COLUMN, ...) FROM stdin, and the number of those columns. */
+static struct pfs_path table_of(const struct pfs_dump_script *s, size_t *n_columns)
 {
-    const uint64_t first = s->read_bytes;
-    struct pfs_buf rows;
+    const size_t last = pfs_dump_has(s, 2, ".") ? 3 : 1;
+    const size_t from = s->tokens[1].at, to = s->tokens[last].at + s->tokens[last].len;
+
+    *n_columns = pfs_dump_has(s, last + 1, "(") ? (s->n_tokens - last - 3) / 2 : SIZE_MAX;
+    return pfs_path("%.*s", (int)(to - from), pfs_dump_sql(s) + from);
+}
+
+/* Whether the rows may be loaded at any time, in any order. Only in the default format is each line
+ * a row. A column's default may be a sequence. Triggers, foreign keys and checks that call
+ * functions may read other rows; pg_dump creates the first two later. */
+static int may_share_rows(struct load *l, const struct pfs_dump_script *s, bool *out)
+{
+    size_t n_columns;
+    const struct pfs_path table = table_of(s, &n_columns);
+    const struct pfs_path query = pfs_path(
+        "select (select count(*) from pg_attribute where attrelid = to_regclass($1) and attnum > 0 "
+        "and not attisdropped %s) <= %zu and not exists (select from pg_depend where classid = "
+        "'pg_constraint'::regclass and refclassid = 'pg_proc'::regclass) and not exists (select "
+        "from pg_trigger t join pg_class c on c.oid = tgrelid where not exists (select from "
+        "pg_depend where deptype = 'e' and (classid, objid) = (c.tableoid, c.oid)))",
+        pfs_pg_sql_version(l->session) >= 12 ? "and attgenerated = ''" : "", n_columns);
     int err = 0;
 
-    pfs_buf_init(&rows, BUFFER_MAX);
-    for (bool is_last = false; !err && !is_last; rows.len = 0) {
-        err = pfs_dump_rows(s, &rows, 64 << 10);
-        is_last = !s->has_rows || s->read_bytes - first >= bytes;
-        if (!err)
-            err = pfs_pg_sql_put_rows(l->session, rows.data, rows.len, is_last);
-        show_progress(l, s);
-    }
-    pfs_buf_release(&rows);
-    return err ? failed(l, l->session, err, title_of(l, s).s) : 0;
+    *out = pfs_dump_has(s, s->n_tokens - 1, "stdin");
+    if (*out)
+        err = is_shareable(l, out);
+    return *out ? ask(l, query.s, table.s, out) : err;
 }
 
-/* Only in the default format is each line a row. If the load goes on past a bad row, the table
- * must get none of its rows, as with psql, and so they go in one piece. */
+/* Send the rows in the main session, beginning with those that were read already. */
+static int send_rows(struct load *l, struct pfs_dump_script *s, struct pfs_buf *rows)
+{
+    int err = run(l, l->session, pfs_dump_sql(s), title_of(l, s).s);
+
+    while (!err) {
+        if ((err = pfs_pg_sql_put_rows(l->session, rows->data, rows->len, !s->has_rows)))
+            return failed(l, l->session, err, title_of(l, s).s);
+        if (!s->has_rows)
+            break;
+        show_progress(l, s);
+        rows->len = 0;
+        err = pfs_dump_rows(s, rows, PIECE_BYTES);
+    }
+    return err;
+}
+
+/* Likewise, as jobs. If the load goes on past a bad row, the table must get none of its rows, as
+ * with psql, and so they are one job. */
+static int share_rows(struct load *l, struct pfs_dump_script *s, struct pfs_buf *rows)
+{
+    uint64_t job_end = l->dump->im->keeps_going ? UINT64_MAX : s->read_bytes + l->ahead_bytes;
+    size_t n_columns;
+    int err = add_job(l, s, ROW_JOBS, table_of(s, &n_columns).s);
+
+    while (!err && s->has_rows) {
+        const bool ends_job = s->read_bytes >= job_end;
+
+        err = pfs_dump_jobs_add_rows(l->jobs, rows, ends_job);
+        if (!err && ends_job) {
+            job_end = s->read_bytes + l->ahead_bytes / LATER_JOB_PART;
+            err = add_job(l, s, ROW_JOBS, "");
+        }
+        show_progress(l, s);
+        if (!err)
+            err = pfs_dump_rows(s, rows, PIECE_BYTES);
+    }
+    return err ? err : pfs_dump_jobs_add_rows(l->jobs, rows, true);
+}
+
 static int copy_table(struct load *l, struct pfs_dump_script *s)
 {
+    struct pfs_buf rows;
     bool shares = false;
-    const bool may_split = pfs_dump_has(s, s->n_tokens - 1, "stdin") && !l->dump->im->keeps_going;
-    int err = may_split ? may_share(l, true, &shares) : 0;
+    int err;
 
+    pfs_buf_init(&rows, BUFFER_MAX);
+    err = pfs_dump_rows(s, &rows, PIECE_BYTES);
+    const bool is_large = s->has_rows;
+
+    if (!err && is_large)
+        err = may_share_rows(l, s, &shares);
+    /* Failures are listed in the dump's order. */
+    if (!err && ((is_large && !shares) || l->dump->im->keeps_going))
+        err = await_jobs(l);
     if (!err)
-        err = run(l, l->session, pfs_dump_sql(s), title_of(l, s).s);
-    if (!err)
-        err = send_rows(l, s, shares ? LARGE_BYTES : UINT64_MAX);
-    while (!err && s->has_rows) {
-        err = add_job(l, s);
-        show_progress(l, s);
-    }
-    return err ? err : run_batch(l);
+        err = shares ? share_rows(l, s, &rows) : send_rows(l, s, &rows);
+    pfs_buf_release(&rows);
+    return err;
 }
+
+/* --- statements ------------------------------------------------------------------------------- */
 
 /* Each of these locks one table, so they can't deadlock. */
 static bool builds_index(const struct pfs_dump_script *s)
@@ -379,6 +494,16 @@ static bool creates_existing_role(const struct load *l, const struct pfs_dump_sc
     return pfs_pg_sql_rows(l->session) > 0;
 }
 
+/* An archive with only the data creates its database again, after the one with the schema. */
+static bool repeats_database(const struct load *l, const struct pfs_dump_script *s)
+{
+    const struct pfs_dump *d = l->dump;
+    const struct pfs_path name = pfs_dump_created(s, "DATABASE");
+
+    return d->source != d->sources && d->source->format && *name.s &&
+           strcmp(name.s, d->source->database.s) == 0;
+}
+
 /* A dump states a database's encoding before it creates that database, and so while the session is
  * in another one, to which there may be no conversion. That matters only if rows follow. */
 static int set_encoding(struct load *l, const struct pfs_dump_script *s)
@@ -412,8 +537,10 @@ static int run_in_order(struct load *l, struct pfs_dump_script *s)
                         title_of(l, s).s, s->encoding, pfs_pg_sql_database(l->session));
     if (s->has_rows)
         return copy_table(l, s);
-    if (creates_existing_role(l, s))
+    if (creates_existing_role(l, s) || repeats_database(l, s))
         return 0;
+    if (pfs_dump_has(s, 1, "DATABASE")) /* some of these statements allow no other session */
+        close_workers(l);
     err = drop_initdb_database(l, pfs_dump_created(s, "DATABASE").s);
     if (!err)
         err = provide_late_role(l, s);
@@ -431,12 +558,15 @@ static int load_statement(void *load, struct pfs_dump_script *s)
     if (err != 1)
         return err;
     show_progress(l, s);
-    if (s->read_bytes >= LARGE_BYTES && builds_index(s) && (err = may_share(l, false, &shares)))
+    const bool is_index = builds_index(s) && (s->has_marks || s->read_bytes >= LARGE_BYTES);
+    const enum pending kind = is_index ? INDEX_JOBS : s->has_rows ? ROW_JOBS : NO_JOBS;
+
+    if (kind != l->pending && (err = await_jobs(l)))
+        return err;
+    if (is_index && (err = is_shareable(l, &shares)))
         return err;
     if (shares)
-        return add_job(l, s);
-    if ((err = run_batch(l)))
-        return err;
+        return add_job(l, s, INDEX_JOBS, "");
     err = run_in_order(l, s);
     return err < 0 ? err : 0;
 }
@@ -456,20 +586,24 @@ static int check_committed(const struct load *l)
 
 int pfs_dump_load(struct pfs_dump *d)
 {
-    struct load l = {.dump = d};
+    struct load l = {.dump = d,
+                     .ahead_bytes =
+                         pfs_min64(pfs_memory_limit_bytes("") / AHEAD_PART, AHEAD_BYTES_MAX)};
     int err;
 
     pfs_buf_init(&l.settings, BUFFER_MAX);
     pfs_progress_start(&d->progress, true);
-    err = switch_to(&l, "postgres");
+    err = switch_to(&l, d->source->database.s);
     if (!err)
         err = pfs_dump_read(d, false, load_statement, &l);
     if (!err)
-        err = run_batch(&l);
+        err = await_jobs(&l);
     if (!err)
         err = check_committed(&l);
     pfs_progress_clear(&d->progress);
-    drop_jobs(&l);
+    pfs_dump_jobs_destroy(l.jobs);
+    l.pending = NO_JOBS;
+    close_workers(&l);
     pfs_pg_sql_close(&l.session);
     pfs_buf_release(&l.settings);
     return err;

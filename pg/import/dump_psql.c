@@ -15,8 +15,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/import/dump.h"
 
-#define LOCAL_POSTGRES "dbname=postgres hostaddr=''" /* whatever PGHOSTADDR says */
-#define PSQL_STOPPED   3 /* its exit status after an error with ON_ERROR_STOP */
+#define PSQL_STOPPED 3 /* its exit status after an error with ON_ERROR_STOP */
 
 /* A name in quotes, or else all up to the next blank. */
 static struct pfs_path argument_at(const struct pfs_dump_script *s, size_t i)
@@ -71,9 +70,11 @@ int pfs_dump_open_named(struct pfs_dump *d, int script_dir_fd, const struct pfs_
     const char *path = named->path.s;
     struct stat st;
 
-    if (!named->is_beside && *path != '/' && fstatat(d->cwd_fd, path, &st, 0) == 0)
-        d->uses_cwd = !is_same_file(d->cwd_fd, d->dir_fd);
-    const int base = named->is_beside ? script_dir_fd : d->uses_cwd ? d->cwd_fd : d->dir_fd;
+    if (!named->is_beside && *path != '/' && fstatat(d->source->cwd_fd, path, &st, 0) == 0)
+        d->source->uses_cwd = !is_same_file(d->source->cwd_fd, d->source->dir_fd);
+    const int base = named->is_beside      ? script_dir_fd
+                     : d->source->uses_cwd ? d->source->cwd_fd
+                                           : d->source->dir_fd;
     const bool is_file = fstatat(base, path, &st, 0) != 0 || S_ISREG(st.st_mode);
 
     *dir_fd = -1;
@@ -91,12 +92,12 @@ int pfs_dump_open_named(struct pfs_dump *d, int script_dir_fd, const struct pfs_
 /* With its input in a pipe, psql looks in the current directory for the files of \ir, too. */
 static const char *script_argument(const struct pfs_dump *d)
 {
-    if (!d->uses_cwd || strcmp(d->decoder[0], "cat") != 0)
+    if (!d->source->uses_cwd || strcmp(d->source->decoder[0], "cat") != 0)
         return "-";
-    const int fd = open_as_psql(d, d->cwd_fd, d->file.s, O_RDONLY | O_NONBLOCK);
+    const int fd = open_as_psql(d, d->source->cwd_fd, d->source->file.s, O_RDONLY | O_NONBLOCK);
 
     pfs_close_quietly(fd);
-    return fd >= 0 ? d->file.s : "-";
+    return fd >= 0 ? d->source->file.s : "-";
 }
 
 /* psql's exit status tells of errors only if it stops at the first. So it does that even with
@@ -104,13 +105,16 @@ static const char *script_argument(const struct pfs_dump *d)
 int pfs_dump_load_with_psql(struct pfs_dump *d)
 {
     struct pfs_pg_import *im = d->im;
+    struct pfs_path local = {"hostaddr=''"}; /* whatever PGHOSTADDR says */
+
+    pfs_pg_conninfo_add(&local, "dbname", d->source->database.s);
     struct pfs_child psql = {
         .args =
             PFS_ARGS("psql", "-Xq", im->has_failures ? "-vON_ERROR_STOP=0" : "-vON_ERROR_STOP=1",
                      "-h", im->private_dir, "-p", PFS_DUMP_PORT, "-U", d->superuser.name, "-d",
-                     LOCAL_POSTGRES, "-c", "\\cd /proc/self/fd/3", "-f", script_argument(d)),
+                     local.s, "-c", "\\cd /proc/self/fd/3", "-f", script_argument(d)),
         .out = PFS_CHILD_NULL,
-        .fourth = d->uses_cwd ? d->cwd_fd : d->dir_fd};
+        .fourth = d->source->uses_cwd ? d->source->cwd_fd : d->source->dir_fd};
     const int reachable = open_as_psql(d, psql.fourth, ".", O_PATH);
     const int root = open("/", O_PATH | O_CLOEXEC);
 

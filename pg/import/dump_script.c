@@ -17,6 +17,8 @@
 #define PIECE_BYTES         (64 << 10)
 #define TITLE_BYTES_MAX     120
 
+#define MARK "-- PostgreSQL database "
+
 #define NO_DUMP                                                                                    \
     "it isn't a dump of Postgres: give a file that pg_dump has written, or an SQL script"
 
@@ -125,27 +127,46 @@ static int cut_short(struct pfs_dump_script *s)
 {
     if (s->err || s->is_command)
         return s->err;
-    if (!s->has_sql && !s->n_begun)
+    if (!s->has_sql && !s->has_marks)
         s->err = pfs_fail(PFS_EINVAL, NO_DUMP);
     else if (s->has_rows)
         s->err = pfs_fail(PFS_EINVAL,
                           "it is cut short: the rows of the COPY at line %llu don't end with a "
                           "line that has only \\.; copy or dump it again",
                           (unsigned long long)s->first_line);
-    else
+    else if (s->n_tokens)
         s->err = pfs_fail(PFS_EINVAL,
-                          "it is cut short at line %llu, or isn't a dump: copy or dump it again",
+                          "it is cut short: the statement at line %llu doesn't end with a "
+                          "semicolon; copy or dump it again",
+                          (unsigned long long)s->first_line);
+    else if (s->open_dump_line && !s->n_open_clusters && !s->n_open_restricts)
+        s->err = pfs_fail(PFS_EINVAL,
+                          "it is cut short: pg_dump's output begins at line %llu, and doesn't end; "
+                          "copy or dump it again. If you know that it is whole, add the last line "
+                          "`" MARK "dump complete`",
+                          (unsigned long long)s->open_dump_line);
+    else
+        s->err = pfs_fail(PFS_EINVAL, "it is cut short at line %llu: copy or dump it again",
                           (unsigned long long)s->n_lines);
     return s->err;
 }
 
+/* Editors leave blanks after the mark. Only in CSV could such a line be a row. */
+static bool ends_rows(const struct pfs_dump_script *s)
+{
+    return strncmp(line_of(s), "\\.", 2) == 0 &&
+           strspn(line_of(s) + 2, s->is_csv ? "\r\n" : " \t\r\n") == s->line.len - 2;
+}
+
 int pfs_dump_rows(struct pfs_dump_script *s, struct pfs_buf *out, size_t bytes)
 {
+    if (out && s->has_rows && !s->err) /* the last row usually goes a little beyond */
+        s->err = pfs_buf_reserve(out, bytes + bytes / 8);
     while (s->has_rows && !s->err && (!out || out->len < bytes)) {
         if (!read_line(s))
             return cut_short(s);
         s->at = s->line.len;
-        if (strncmp(line_of(s), "\\.", 2) == 0 && strspn(line_of(s) + 2, "\r\n") == s->line.len - 2)
+        if (ends_rows(s))
             s->has_rows = false;
         else if (out)
             s->err = pfs_buf_add(out, line_of(s), s->line.len);
@@ -198,17 +219,35 @@ static void take_token(struct pfs_dump_script *s, struct pfs_sql_token *t)
         s->tokens[s->n_tokens++] = (struct pfs_dump_token){at, s->text.len - at};
 }
 
+/* Whether the rest of a line has only these words. */
+static bool is_only(const char *p, const char *words)
+{
+    const size_t len = strlen(words);
+
+    return strncmp(p, words, len) == 0 && !p[len + strspn(p + len, " \t\r\n")];
+}
+
+/* Scripts are often put together by hand from several dumps, whose comments then don't come in
+ * pairs. A cut loses the end of a file, so only the last of those comments counts. */
+static void note_mark(struct pfs_dump_script *s, const char *p)
+{
+    if (is_only(p, MARK "dump")) {
+        s->has_marks = true;
+        s->has_lone_mark |= s->open_dump_line != 0;
+        s->open_dump_line = s->n_lines;
+    } else if (is_only(p, MARK "dump complete")) {
+        s->open_dump_line = 0;
+    } else if (is_only(p, MARK "cluster dump")) {
+        s->has_marks = true;
+        s->n_open_clusters++;
+    } else if (is_only(p, MARK "cluster dump complete") && s->n_open_clusters > 0) {
+        s->n_open_clusters--;
+    }
+}
+
 static void take_line_comment(struct pfs_dump_script *s, const char *p)
 {
-    static const char mark[] = "-- PostgreSQL database ";
-
-    if (strncmp(p, mark, strlen(mark)) == 0) {
-        const char *rest = p + strlen(mark);
-
-        rest += strncmp(rest, "cluster ", 8) == 0 ? 8 : 0;
-        s->n_begun += !strncmp(rest, "dump", 4) && !rest[4 + strspn(rest + 4, " \t\r\n")];
-        s->n_ended += !strncmp(rest, "dump complete", 13);
-    }
+    note_mark(s, p);
     if (!s->has_sql && (!strncmp(p, "-- MySQL dump", 13) || !strncmp(p, "-- MariaDB dump", 15)))
         s->err = pfs_fail(PFS_EINVAL, "it is a dump of MySQL or MariaDB, not of Postgres");
     take(s, strlen(p));
@@ -248,14 +287,34 @@ static void begin_statement(struct pfs_dump_script *s, const char *p)
         s->junk_bytes = 0;
 }
 
+/* pg_dump begins no transaction before its first comment. So a COMMIT of one that has begun there
+ * is the editor's, and stands after all that was taken from the dump. */
+static void note_brackets(struct pfs_dump_script *s)
+{
+    if (pfs_dump_has(s, 0, "\\ restrict")) {
+        s->has_marks = true;
+        s->n_open_restricts++;
+    } else if (pfs_dump_has(s, 0, "\\ unrestrict") && s->n_open_restricts > 0) {
+        s->n_open_restricts--;
+    } else if (pfs_dump_has(s, 0, "BEGIN") || pfs_dump_has(s, 0, "START TRANSACTION")) {
+        s->transaction_line = s->first_line;
+    } else if (pfs_dump_has(s, 0, "COMMIT") || pfs_dump_has(s, 0, "END")) {
+        if (s->transaction_line && s->transaction_line < s->open_dump_line) {
+            s->has_lone_mark = true;
+            s->open_dump_line = 0;
+        }
+        s->transaction_line = 0;
+    }
+}
+
 static int end_statement(struct pfs_dump_script *s)
 {
     const int err = pfs_buf_add(&s->text, "", 1);
 
     s->has_rows = pfs_dump_has(s, s->is_command, "COPY") && pfs_dump_after(s, "FROM stdin");
     s->is_command = false;
-    s->n_begun += pfs_dump_has(s, 0, "\\ restrict");
-    s->n_ended += pfs_dump_has(s, 0, "\\ unrestrict");
+    s->is_csv = s->has_rows && pfs_dump_after(s, "CSV") > pfs_dump_after(s, "FROM stdin");
+    note_brackets(s);
     if (pfs_dump_has(s, 0, "SET standard_conforming_strings"))
         s->has_escapes = strcmp(pfs_dump_value(s, 3).s, "off") == 0;
     if (pfs_dump_has(s, 0, "SET client_encoding"))
@@ -294,9 +353,11 @@ int pfs_dump_next(struct pfs_dump_script *s)
             depth += s->err ? 0 : nesting_step(s, &is_atomic);
         }
     }
-    if (!s->err && (s->is_command || (s->n_tokens && s->may_lack_semicolon && !s->n_begun)))
+    if (!s->err && (s->is_command || (s->n_tokens && s->may_lack_semicolon && !s->has_marks)))
         return end_statement(s);
-    return s->n_tokens || s->n_ended < s->n_begun ? cut_short(s) : s->err;
+    if (s->n_tokens || s->open_dump_line || s->n_open_clusters || s->n_open_restricts)
+        return cut_short(s);
+    return s->err;
 }
 
 const char *pfs_dump_sql(const struct pfs_dump_script *s)

@@ -25,11 +25,11 @@ struct pfs_dump_script {
 
     uint64_t read_bytes;
     char encoding[PFS_DUMP_ENCODING_SIZE]; /* the last client_encoding, in capitals; or "" */
-    /* The numbers of opening and closing markers seen. pg_dump brackets its output with comments,
-     * and newer versions also with \restrict. */
-    unsigned n_begun, n_ended;
+    /* pg_dump brackets its output with comments, and newer versions also with \restrict. */
+    bool has_marks;     /* an opening one was seen */
+    bool has_lone_mark; /* one wasn't closed, but what follows shows that the script was edited */
     /* The caller may set this: the last statement needs no semicolon, unless the dump has such
-     * markers. */
+     * marks. */
     bool may_lack_semicolon;
 
     /* Private. */
@@ -42,6 +42,11 @@ struct pfs_dump_script {
     bool has_sql;        /* some statement began like SQL */
     bool is_command;     /* the statement is a psql command, and so ends with its line */
     bool has_crlf, has_escapes;
+    bool is_csv; /* of the current COPY */
+    /* The marks that are still open. */
+    unsigned n_open_clusters, n_open_restricts;
+    uint64_t open_dump_line;   /* 0: none is */
+    uint64_t transaction_line; /* of the script's open BEGIN; or 0 */
     int err;
 };
 

@@ -29,14 +29,7 @@ static const struct {
     {"\xfe\xff", {"iconv", "-fUTF-16", "-tUTF-8"}},
 };
 static const char *const as_it_is[] = {"cat", NULL};
-
-static const char *const *decoder_for(const char *head)
-{
-    for (size_t i = 0; i < sizeof(decoders) / sizeof(*decoders); i++)
-        if (strncmp(head, decoders[i].magic, strlen(decoders[i].magic)) == 0)
-            return decoders[i].program;
-    return NULL;
-}
+static const char *const cr_to_lf[] = {"tr", "\r", "\n", NULL};
 
 /* pg_dump's tar begins with toc.dat. So may a directory dump that GNU tar has packed, but there a
  * blank follows the magic. */
@@ -56,6 +49,22 @@ static bool is_package(const char *head)
     return is_tar || memcmp(head, "PK\3\4", 4) == 0 || memcmp(head, "7z\xbc\xaf", 4) == 0;
 }
 
+/* Classic Mac OS ended lines with CR. One at the head's end may be a part of CR LF. */
+static bool has_cr_line_ends(const char *head)
+{
+    const char *cr = strchr(head, '\r');
+
+    return cr && cr[1] && !strchr(head, '\n') && !pfs_dump_format_of(head) && !is_package(head);
+}
+
+static const char *const *decoder_for(const char *head)
+{
+    for (size_t i = 0; i < sizeof(decoders) / sizeof(*decoders); i++)
+        if (strncmp(head, decoders[i].magic, strlen(decoders[i].magic)) == 0)
+            return decoders[i].program;
+    return has_cr_line_ends(head) ? cr_to_lf : NULL;
+}
+
 const char *pfs_dump_temp_dir(void)
 {
     const char *given = secure_getenv("TMPDIR");
@@ -72,10 +81,10 @@ struct pfs_path pfs_dump_parent(const char *path)
 
 static int start(const struct pfs_dump *d, struct pfs_child *child)
 {
-    child->in = d->fd < 0 ? PFS_CHILD_NULL : d->fd;
-    if (d->size_bytes && lseek(d->fd, 0, SEEK_SET) != 0)
+    child->in = d->source->fd < 0 ? PFS_CHILD_NULL : d->source->fd;
+    if (d->source->size_bytes && lseek(d->source->fd, 0, SEEK_SET) != 0)
         return pfs_fail_errno(errno, "rewinding it");
-    return pfs_pg_tool_start(&d->reader, child);
+    return pfs_pg_tool_start(&d->source->reader, child);
 }
 
 static int open_output(const struct pfs_dump *d, struct pfs_child *child, FILE **out)
@@ -112,7 +121,7 @@ static int run_with_input(const struct pfs_dump *d, struct pfs_child *program, F
     int err;
 
     program->in = fileno(input);
-    if ((err = pfs_pg_tool_start(&d->reader, program)) || (err = pfs_pg_tool_wait(program)))
+    if ((err = pfs_pg_tool_start(&d->source->reader, program)) || (err = pfs_pg_tool_wait(program)))
         return err;
     while (fread(rest, 1, sizeof(rest), input) > 0) /* the decoder's checksum comes last */
         continue;
@@ -121,11 +130,11 @@ static int run_with_input(const struct pfs_dump *d, struct pfs_child *program, F
 
 int pfs_dump_feed(const struct pfs_dump *d, struct pfs_child *program)
 {
-    struct pfs_child decoder = {.args = d->decoder};
+    struct pfs_child decoder = {.args = d->source->decoder};
     FILE *decoded = NULL;
     int err, failed;
 
-    if (d->decoder == as_it_is) { /* zip's list of files is at its end, so bsdtar seeks */
+    if (d->source->decoder == as_it_is) { /* zip's list of files is at its end, so bsdtar seeks */
         err = start(d, program);
         return err ? err : pfs_pg_tool_wait(program);
     }
@@ -152,9 +161,9 @@ static int spool(struct pfs_dump *d, const char *const *program)
     err = start(d, &child);
     if (!err)
         err = pfs_pg_tool_wait(&child);
-    close(d->fd);
-    d->fd = child.out;
-    d->size_bytes = (uint64_t)lseek(d->fd, 0, SEEK_END);
+    close(d->source->fd);
+    d->source->fd = child.out;
+    d->source->size_bytes = (uint64_t)lseek(d->source->fd, 0, SEEK_END);
     return err ? pfs_context(err, "unpacking it in %s (TMPDIR)", dir) : 0;
 }
 
@@ -177,40 +186,42 @@ static int read_head(const struct pfs_dump *d, const char *const *program, char 
 static int recognize(struct pfs_dump *d)
 {
     char head[HEAD_BYTES + 1] = "";
-    int err = pread(d->fd, head, HEAD_BYTES, 0) < 0 ? pfs_fail_errno(errno, "reading it") : 0;
+    int err =
+        pread(d->source->fd, head, HEAD_BYTES, 0) < 0 ? pfs_fail_errno(errno, "reading it") : 0;
 
-    for (unsigned n = 0; !err && n < WRAPPERS_MAX && (d->decoder = decoder_for(head)); n++) {
-        if ((err = read_head(d, d->decoder, head)))
+    for (unsigned n = 0; !err && n < WRAPPERS_MAX && (d->source->decoder = decoder_for(head));
+         n++) {
+        if ((err = read_head(d, d->source->decoder, head)))
             return err;
         if (!pfs_dump_format_of(head) && !decoder_for(head))
             return is_package(head);
-        err = spool(d, d->decoder);
+        err = spool(d, d->source->decoder);
     }
-    d->format = pfs_dump_format_of(head);
-    d->decoder = d->format ? NULL : as_it_is;
+    d->source->format = pfs_dump_format_of(head);
+    d->source->decoder = d->source->format ? NULL : as_it_is;
     return err ? err : is_package(head);
 }
 
 /* pg_dump makes it with mode 700. In that case, pg_restore runs as the directory's owner. */
 static int open_directory(struct pfs_dump *d, const struct stat *st)
 {
-    pfs_pg_owner_begin(&d->reader);
-    const int toc = openat(d->fd, "toc.dat", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    pfs_pg_owner_begin(&d->source->reader);
+    const int toc = openat(d->source->fd, "toc.dat", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 
     pfs_pg_owner_end();
     pfs_close_quietly(toc);
-    d->format = "-Fd";
-    return toc < 0 ? pfs_pg_owner_look_up(st, &d->reader) : 0;
+    d->source->format = "-Fd";
+    return toc < 0 ? pfs_pg_owner_look_up(st, &d->source->reader) : 0;
 }
 
 static void close_files(struct pfs_dump *d)
 {
-    pfs_close_quietly(d->fd);
-    pfs_close_quietly(d->cwd_fd);
-    pfs_close_quietly(d->dir_fd);
-    d->fd = d->cwd_fd = d->dir_fd = -1;
-    d->size_bytes = 0;
-    d->decoder = NULL;
+    pfs_close_quietly(d->source->fd);
+    pfs_close_quietly(d->source->cwd_fd);
+    pfs_close_quietly(d->source->dir_fd);
+    d->source->fd = d->source->cwd_fd = d->source->dir_fd = -1;
+    d->source->size_bytes = 0;
+    d->source->decoder = NULL;
 }
 
 /* Open the file with this path from a directory; "" is standard input. */
@@ -219,13 +230,14 @@ static int open_files(struct pfs_dump *d, const char *cwd, const char *path)
     struct stat st;
 
     close_files(d);
-    d->cwd_fd = open(cwd, O_PATH | O_CLOEXEC);
-    d->fd = *path ? openat(d->cwd_fd, path, O_RDONLY | O_CLOEXEC)
-                  : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
-    if (d->fd < 0 || fstat(d->fd, &st) != 0)
+    d->source->cwd_fd = open(cwd, O_PATH | O_CLOEXEC);
+    d->source->fd = *path ? openat(d->source->cwd_fd, path, O_RDONLY | O_CLOEXEC)
+                          : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
+    if (d->source->fd < 0 || fstat(d->source->fd, &st) != 0)
         return pfs_fail_errno(errno, "opening it");
-    d->file = pfs_path("%s", S_ISREG(st.st_mode) ? path : "");
-    d->dir_fd = openat(d->cwd_fd, pfs_dump_parent(d->file.s).s, O_PATH | O_CLOEXEC);
+    d->source->file = pfs_path("%s", S_ISREG(st.st_mode) ? path : "");
+    d->source->dir_fd =
+        openat(d->source->cwd_fd, pfs_dump_parent(d->source->file.s).s, O_PATH | O_CLOEXEC);
     return 0;
 }
 
@@ -235,14 +247,14 @@ static int examine(struct pfs_dump *d)
     struct stat st;
     int err = 0;
 
-    if (fstat(d->fd, &st) != 0)
+    if (fstat(d->source->fd, &st) != 0)
         return pfs_fail_errno(errno, "opening it");
-    if (isatty(d->fd))
+    if (isatty(d->source->fd))
         return pfs_fail(PFS_EINVAL, "it is a terminal: pipe a dump into this command");
     if (S_ISDIR(st.st_mode))
         return open_directory(d, &st);
     if (S_ISREG(st.st_mode))
-        d->size_bytes = (uint64_t)st.st_size;
+        d->source->size_bytes = (uint64_t)st.st_size;
     else
         err = spool(d, as_it_is);
     return err ? err : recognize(d);
@@ -267,11 +279,10 @@ static int open_package(struct pfs_dump *d)
 
 int pfs_dump_open(struct pfs_dump *d)
 {
-    const char *path = d->im->backup;
+    const char *path = d->source->path.s;
 
-    d->reader = d->im->from;
-    d->fd = d->cwd_fd = d->dir_fd = -1;
-    if (!path)
+    d->source->reader = d->im->from;
+    if (!*path)
         return 0;
     int err = open_files(d, ".", strcmp(path, "-") == 0 ? "" : path);
 
@@ -324,15 +335,15 @@ static int make_command(const struct pfs_dump *d, bool is_survey, struct command
 {
     int err = 0;
 
-    if (d->decoder)
-        add(c, d->decoder);
-    else if (d->format)
-        add(c, PFS_ARGS("pg_restore", "-Cf-", d->format));
+    if (d->source->decoder)
+        add(c, d->source->decoder);
+    else if (d->source->format)
+        add(c, PFS_ARGS("pg_restore", "-Cf-", d->source->format));
     else
         err = add_pg_dump(d->im, c);
-    if (!d->decoder && is_survey)
+    if (!d->source->decoder && is_survey)
         add(c, PFS_ARGS("--section=pre-data", "--section=post-data"));
-    if (d->format && !d->size_bytes)
+    if (d->source->format && !d->source->size_bytes)
         add(c, PFS_ARGS("/proc/self/fd/0"));
     return err;
 }
@@ -343,19 +354,21 @@ int pfs_dump_read(const struct pfs_dump *d, bool is_survey,
     struct command command = {0};
     struct pfs_child child = {.args = command.args};
     struct pfs_dump_script script;
+    char buffer[128 << 10];
     FILE *sql = NULL;
     int err, failed;
 
     if ((err = make_command(d, is_survey, &command)) || (err = open_output(d, &child, &sql)))
         return err;
+    (void)setvbuf(sql, buffer, _IOFBF, sizeof(buffer)); /* a pipe's own is 4 KiB */
     pfs_dump_script_init(&script, sql);
     while (!err && (err = pfs_dump_next(&script)) == 1)
         err = each(ctx, &script);
     failed = close_output(&child, sql);
-    if (failed == PFS_EIO && d->format && !script.read_bytes)
+    if (failed == PFS_EIO && d->source->format && !script.read_bytes)
         pfs_context(failed, "it is damaged, or needs a newer Postgres than %s (see --pg-bindir)",
-                    d->reader.bindir);
-    else if (failed == PFS_EIO && d->fd >= 0)
+                    d->source->reader.bindir);
+    else if (failed == PFS_EIO && d->source->fd >= 0)
         pfs_context(failed, "it is cut short or damaged");
     pfs_dump_script_release(&script);
     return failed ? failed : err;

@@ -3,10 +3,12 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/bytes.h"
 #include "base/notice.h"
 #include "base/progress.h"
 #include "pg/config/prerequisites.h"
 #include "pg/import/dump.h"
+#include "pg/scratch/scratch_databases.h"
 #include "pg/sql/sql_bulk.h"
 
 #define INCLUDES_DEEP 32
@@ -22,7 +24,10 @@ struct survey {
     json_t *included;  /* the scripts that were read, by device and inode */
     int script_dir_fd; /* of the one that is being read */
     unsigned depth;
-    bool has_marks, creates;
+    bool lacks_marks, has_lone_mark; /* in any source */
+    /* Of the current source: */
+    bool has_marks, has_statements, creates;
+    uint64_t sql_bytes;
     struct pfs_progress progress;
 };
 
@@ -132,7 +137,7 @@ static int note_script(struct survey *v, FILE *f, const struct pfs_dump_script *
     memcpy(script.encoding, parent->encoding, sizeof(script.encoding));
     while (!err && (next = pfs_dump_next(&script)) == 1)
         err = note_statement(v, &script);
-    if (!err && (next != PFS_EINVAL || script.n_begun))
+    if (!err && (next != PFS_EINVAL || script.has_marks))
         err = next;
     pfs_dump_script_release(&script);
     return err;
@@ -185,8 +190,8 @@ static int note_command(struct survey *v, const struct pfs_dump_script *s)
         v->database = database;
     else if (!pfs_dump_has(s, 1, "restrict") && !pfs_dump_has(s, 1, "unrestrict") &&
              !pfs_dump_has(s, 1, "encoding SQL_ASCII"))
-        v->dump->needs_psql = true;
-    return v->dump->decoder ? note_named(v, s) : 0;
+        v->dump->source->needs_psql = true;
+    return v->dump->source->decoder ? note_named(v, s) : 0;
 }
 
 static int note_created(struct survey *v, const struct pfs_dump_script *s)
@@ -209,7 +214,10 @@ static int note_statement(void *survey, struct pfs_dump_script *s)
     int err = 0;
 
     pfs_progress_waiting(&v->progress, "the check of the dump");
-    v->has_marks |= s->n_begun > 0;
+    v->has_statements = true;
+    v->has_marks |= s->has_marks;
+    v->has_lone_mark |= s->has_lone_mark;
+    v->sql_bytes = pfs_max64(v->sql_bytes, s->read_bytes);
     v->creates |= pfs_dump_has(s, 0, "CREATE");
     if (pfs_dump_has(s, 0, "\\"))
         return note_command(v, s);
@@ -225,6 +233,8 @@ static int note_statement(void *survey, struct pfs_dump_script *s)
 static int ask_server(struct pfs_dump *d)
 {
     struct pfs_pg_session *source = d->im->conn;
+
+    d->sources[0].database = pfs_path("postgres");
     int err = pfs_pg_sql_run(source,
                              "select extname from pg_extension "
                              "where extname <> all (string_to_array(concat($1::text), ','))",
@@ -268,30 +278,78 @@ static int warn_of_unknown_on_server(const struct pfs_pg_import *im)
     return err;
 }
 
-static int survey_script(struct pfs_dump *d)
+static uint64_t size_of_source(const struct survey *v)
+{
+    const struct pfs_dump_source *source = v->dump->source;
+    struct pfs_pg_session *server = v->dump->im->conn;
+
+    if (source->size_bytes)
+        return pfs_max64(source->size_bytes, v->sql_bytes);
+    if (source->fd >= 0)
+        return pfs_pg_scratch_bytes(pfs_path("/proc/self/fd/%d", source->fd).s);
+    if (pfs_pg_sql_runf(server, "select pg_database_size(current_database())"))
+        return 0; /* it is only an estimate */
+    return pfs_pg_sql_number(server, 0);
+}
+
+/* The first file must create something. A later one may have only rows. */
+static int check_source(const struct survey *v)
+{
+    const struct pfs_dump *d = v->dump;
+    const struct pfs_pg_import *im = d->im;
+
+    if (!v->has_marks && !(d->source == d->sources ? v->creates : v->has_statements))
+        return pfs_fail(PFS_EINVAL, "it is cut short, or isn't a dump: it creates nothing%s",
+                        d->n_sources > 1 && v->has_statements ? "; name the schema first" : "");
+    if (d->source->needs_psql &&
+        (!d->source->decoder || im->excluded_schemas || im->excluded_extensions || im->locale))
+        return pfs_fail(PFS_EINVAL, "it has backslash commands that pg_dump doesn't write, so it "
+                                    "can't be adapted: remove them");
+    return 0;
+}
+
+static int survey_source(struct survey *v)
+{
+    struct pfs_dump *d = v->dump;
+    int err;
+
+    d->source->database = v->database;
+    v->script_dir_fd = d->source->dir_fd;
+    v->has_marks = v->has_statements = v->creates = false;
+    v->sql_bytes = 0;
+    pfs_progress_start(&v->progress, true);
+    err = pfs_dump_read(d, true, note_statement, v);
+    pfs_progress_clear(&v->progress);
+    if (err)
+        return err;
+    d->least_bytes += size_of_source(v);
+    d->is_all_by_pg_dump &= v->has_marks && !d->source->needs_psql;
+    v->lacks_marks |= !v->has_marks;
+    return check_source(v);
+}
+
+static int survey_sources(struct pfs_dump *d)
 {
     const struct pfs_pg_import *im = d->im;
     struct survey v = {.dump = d,
                        .database = {"postgres"},
                        .own_roles = json_object(),
                        .excluded = json_object(),
-                       .included = json_object(),
-                       .script_dir_fd = d->dir_fd};
-    int err;
+                       .included = json_object()};
+    int err = 0;
 
-    pfs_progress_start(&v.progress, true);
-    err = pfs_dump_read(d, true, note_statement, &v);
-    pfs_progress_clear(&v.progress);
+    d->is_all_by_pg_dump = true;
+    for (size_t i = 0; !err && i < d->n_sources; i++) {
+        d->source = &d->sources[i];
+        err = survey_source(&v);
+    }
     note_names_of_roles(d);
-    if (!err && !v.has_marks && !v.creates)
-        err = pfs_fail(PFS_EINVAL, "it is cut short, or isn't a dump: it creates nothing");
-    if (!err && d->needs_psql &&
-        (!d->decoder || im->excluded_schemas || im->excluded_extensions || im->locale))
-        err = pfs_fail(PFS_EINVAL, "it has backslash commands that pg_dump doesn't write, so it "
-                                   "can't be adapted: remove them");
-    if (!err && !v.has_marks)
-        pfs_notice("warning: without pg_dump's comments, a dump that was truncated between two "
-                   "statements looks complete");
+    if (!err)
+        d->source = NULL;
+    if (!err && (v.lacks_marks || v.has_lone_mark))
+        pfs_notice("warning: without pg_dump's comments%s, a dump that was truncated between two "
+                   "statements looks complete",
+                   v.lacks_marks ? "" : " in pairs");
     if (!err)
         warn_of_unknown("extension", im->excluded_extensions, v.excluded);
     if (!err && !im->conn)
@@ -322,7 +380,7 @@ static void forget_missing_extensions(struct pfs_dump *d)
 
 int pfs_dump_survey(struct pfs_dump *d)
 {
-    const int err = d->im->fill ? ask_server(d) : survey_script(d);
+    const int err = d->im->fill ? ask_server(d) : survey_sources(d);
 
     if (!err && d->im->keeps_going)
         forget_missing_extensions(d);

@@ -76,18 +76,19 @@ static int make_writable(FTS *tree, FTSENT *entry, void *ctx)
 
 void pfs_dump_remove_unpacked(const struct pfs_dump *d)
 {
-    if (*d->unpacked.s && walk(d, d->unpacked.s, make_writable, NULL) == 0 &&
-        pfs_pg_remove_contents_as_owner(&d->im->from, d->unpacked.s) == 0)
-        (void)rmdir(d->unpacked.s); /* maybe only root may change its parent */
+    if (*d->source->unpacked.s && walk(d, d->source->unpacked.s, make_writable, NULL) == 0 &&
+        pfs_pg_remove_contents_as_owner(&d->im->from, d->source->unpacked.s) == 0)
+        (void)rmdir(d->source->unpacked.s); /* maybe only root may change its parent */
 }
 
 /* A package within a package is unpacked below the first one's directory. */
 static int make_directory(struct pfs_dump *d, struct pfs_path *dir)
 {
     const struct pfs_pg_cluster *c = &d->im->from;
-    const bool is_first = !*d->unpacked.s;
+    const bool is_first = !*d->source->unpacked.s;
 
-    *dir = pfs_path("%s/pagefs-dump-XXXXXX", is_first ? pfs_dump_temp_dir() : d->unpacked.s);
+    *dir =
+        pfs_path("%s/pagefs-dump-XXXXXX", is_first ? pfs_dump_temp_dir() : d->source->unpacked.s);
     if (!is_first)
         pfs_pg_owner_begin(c);
     const int err = mkdtemp(dir->s) ? 0 : pfs_fail_errno(errno, "%s (TMPDIR)", dir->s);
@@ -96,7 +97,7 @@ static int make_directory(struct pfs_dump *d, struct pfs_path *dir)
         pfs_pg_owner_end();
     if (err || !is_first)
         return err;
-    d->unpacked = *dir;
+    d->source->unpacked = *dir;
     if (geteuid() == 0 && lchown(dir->s, c->uid, c->gid) != 0)
         return pfs_fail_errno(errno, "%s", dir->s);
     return 0;
@@ -127,6 +128,11 @@ static bool matches(const char *pattern, const char *name)
     return fnmatch(pattern, name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
 }
 
+bool pfs_dump_has_name_of_dump(const char *name)
+{
+    return matches("*.@(sql|psql|pgsql|dump|pgdump|dmp|backup)?(.gz|.zst|.lz4|.xz|.bz2)", name);
+}
+
 static bool begins_as_dump(const char *path)
 {
     char head[PFS_DUMP_HEAD_BYTES + 1] = "";
@@ -141,9 +147,7 @@ static enum rank rank_of(const FTSENT *file)
 {
     if (matches("*/global/pg_control", file->fts_path))
         return DATA_DIRECTORY;
-    if (matches("*.@(sql|psql|pgsql|dump|pgdump|dmp|backup)?(.gz|.zst|.lz4|.xz|.bz2)",
-                file->fts_name) ||
-        begins_as_dump(file->fts_path))
+    if (pfs_dump_has_name_of_dump(file->fts_name) || begins_as_dump(file->fts_path))
         return DUMP;
     return matches("*.@(tar|tgz|zip|7z|gz|zst|lz4|xz|bz2)", file->fts_name) ? PACKED : ANY_FILE;
 }
@@ -216,8 +220,8 @@ static int refuse_several(json_t *paths)
     for (unsigned n = 0; at && n < NAMED_MAX; n++, at = json_object_iter_next(paths, at))
         list = pfs_path("%s, %.200s", list.s, json_object_iter_key(at));
     return pfs_fail(PFS_EINVAL,
-                    "it has several dumps (%s%s): unpack it, and import one of them, or a script "
-                    "with a line `\\ir FILE` for each",
+                    "it has several dumps (%s%s): unpack it, and name those to load one by one, "
+                    "the schema first",
                     list.s + 2, at ? ", ..." : "");
 }
 

@@ -1,7 +1,9 @@
 /* Analyzes and freezes a cluster that was just loaded. Otherwise each of its copies would do that
  * again: set hint bits at its first scan, vacuum, and so store its own version of every page. */
 #include "base/cancel.h"
+#include "base/parallel.h"
 #include "pg/import/dump.h"
+#include "pg/import/dump_jobs.h"
 #include "pg/sql/sql_bulk.h"
 
 static const char list_databases[] =
@@ -11,10 +13,20 @@ static const char end_other_sessions[] =
     "select pg_terminate_backend(pid) from pg_stat_activity "
     "where backend_type = 'client backend' and pid <> pg_backend_pid() and pid <> $1";
 
-/* Like autovacuum, it leaves out partitioned tables. Their partitions may be on other servers. */
-static const char make_analyze[] =
-    "select 'analyze ' || string_agg(oid::regclass::text, ', ') from pg_class "
-    "where relkind in ('r', 'm') and relpersistence <> 't'";
+/* Deals the tables out by size into $1 lists. Like autovacuum, it leaves out partitioned tables.
+ * Their partitions may be on other servers. */
+static const char deal_tables[] =
+    "select string_agg(name, ', ' order by place) from (select oid::regclass::text as name, "
+    "row_number() over (order by pg_relation_size(oid) desc) as place from pg_class "
+    "where relkind in ('r', 'm') and relpersistence <> 't') tables group by place % $1::int";
+
+/* One command for all tables of a database, which several sessions share. */
+struct pass {
+    const struct pfs_dump *dump;
+    const char *database, *command;
+    struct pfs_pg_session *first; /* it runs the first list */
+    json_t *lists;
+};
 
 /* A backend reports its last counts of changed rows while it exits, after its client has left. If
  * they came after our VACUUM or ANALYZE, autovacuum would take them for new changes. */
@@ -28,37 +40,60 @@ static int await_earlier_sessions(struct pfs_pg_session *s, const char *kept_pid
     return err;
 }
 
-static int analyze(struct pfs_pg_session *s)
+/* VACUUM passes over rows whose commit isn't flushed; with this setting, ANALYZE flushes them. */
+static int open_session(const struct pass *p, struct pfs_pg_session **out)
 {
-    const int err = pfs_pg_sql_runf(s, "%s", make_analyze);
+    const int err = pfs_dump_connect(p->dump, p->database, out);
 
-    return err ? err : pfs_pg_sql_runf(s, "%s", pfs_pg_sql_value(s, 0, 0));
+    return err ? err : pfs_pg_sql_runf(*out, "set synchronous_commit = local");
 }
 
-/* This comes after the analysis, which writes rows itself. From Postgres 14 on, VACUUM would
+static int run_list(void *pass, unsigned i)
+{
+    const struct pass *p = pass;
+    struct pfs_pg_session *own = NULL;
+    int err = i > 0 ? open_session(p, &own) : 0;
+
+    if (!err)
+        err =
+            pfs_pg_sql_runf(own ? own : p->first, "%s %s", p->command, pfs_pg_kept(p->lists, i, 0));
+    pfs_pg_sql_close(&own);
+    return err;
+}
+
+/* before: a statement that comes first, or NULL. */
+static int run_pass(struct pass *p, const char *kept_pid, const char *before)
+{
+    int err = open_session(p, &p->first);
+
+    if (!err)
+        err = await_earlier_sessions(p->first, kept_pid);
+    if (!err && before)
+        err = pfs_pg_sql_runf(p->first, "%s", before);
+    if (!err)
+        err = pfs_pg_sql(p->first, deal_tables, pfs_path("%u", pfs_dump_workers()).s, NULL, 0);
+    if (!err) {
+        const unsigned n = (unsigned)pfs_pg_sql_rows(p->first);
+
+        p->lists = pfs_pg_sql_keep(p->first);
+        err = pfs_parallel(n, n, run_list, p);
+        json_decref(p->lists);
+    }
+    pfs_pg_sql_close(&p->first);
+    return err;
+}
+
+/* Freezing comes after the analysis, which writes rows itself. From Postgres 14 on, VACUUM would
  * leave a few dead rows in place to spare the indexes. */
-static int freeze(struct pfs_pg_session *s)
+static int vacuum_database(const struct pfs_dump *d, const char *database, const char *kept_pid,
+                           int version)
 {
-    const int version = pfs_pg_sql_version(s);
-    const int err = version >= 12 ? pfs_pg_sql_runf(s, "analyze pg_statistic_ext_data") : 0;
+    struct pass pass = {.dump = d, .database = database, .command = "analyze"};
+    int err = run_pass(&pass, kept_pid, NULL);
 
-    return err ? err
-               : pfs_pg_sql_runf(s, "vacuum (freeze%s)", version >= 14 ? ", index_cleanup on" : "");
-}
-
-static int run_in_new_session(const struct pfs_dump *d, const char *database, const char *kept_pid,
-                              int (*step)(struct pfs_pg_session *s))
-{
-    struct pfs_pg_session *s;
-    int err = pfs_dump_connect(d, database, &s);
-
+    pass.command = version >= 14 ? "vacuum (freeze, index_cleanup on)" : "vacuum (freeze)";
     if (!err)
-        err = await_earlier_sessions(s, kept_pid);
-    if (!err) /* VACUUM passes over rows whose commit isn't flushed; ANALYZE now flushes them all */
-        err = pfs_pg_sql_runf(s, "set synchronous_commit = local");
-    if (!err)
-        err = step(s);
-    pfs_pg_sql_close(&s);
+        err = run_pass(&pass, kept_pid, version >= 12 ? "analyze pg_statistic_ext_data" : NULL);
     return err ? pfs_context(err, "vacuuming database %s", database) : 0;
 }
 
@@ -72,13 +107,8 @@ int pfs_dump_vacuum(const struct pfs_dump *d)
         err = pfs_pg_sql(list, "select pg_backend_pid()", NULL, pid, sizeof(pid));
     if (!err)
         err = pfs_pg_sql(list, list_databases, NULL, NULL, 0);
-    for (int row = 0; !err && row < pfs_pg_sql_rows(list); row++) {
-        const char *database = pfs_pg_sql_value(list, row, 0);
-
-        err = run_in_new_session(d, database, pid, analyze);
-        if (!err)
-            err = run_in_new_session(d, database, pid, freeze);
-    }
+    for (int row = 0; !err && row < pfs_pg_sql_rows(list); row++)
+        err = vacuum_database(d, pfs_pg_sql_value(list, row, 0), pid, pfs_pg_sql_version(list));
     pfs_pg_sql_close(&list);
     return err;
 }

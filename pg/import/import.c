@@ -13,6 +13,7 @@
 #include "pg/cluster/run_tool.h"
 #include "pg/config/cluster_config.h"
 #include "pg/config/prerequisites.h"
+#include "pg/import/dump.h"
 #include "pg/instance/branch_start.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/import_source.h"
@@ -157,14 +158,13 @@ int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const cha
                        const struct pfs_pg_options *o, char **volume)
 {
     const bool is_dir = access(original, F_OK) == 0 || !strpbrk(original, "=:");
-    struct stat st;
-    const bool is_dump =
-        strcmp(original, "-") == 0 ||
-        (stat(original, &st) == 0 && (!S_ISDIR(st.st_mode) || pfs_exists(original, "toc.dat")));
+    const bool is_dump = pfs_dump_is_at(original);
     int err = is_dump  ? find_dump(original, o, im)
               : is_dir ? find_here(original, o, im)
                        : pfs_pg_import_connect(im, original, o->bindir);
 
+    if (!err && im->n_more_dumps > 0 && !is_dump)
+        err = pfs_fail(PFS_EINVAL, "only dumps and scripts can be imported together");
     if (!err && im->restore && (im->switches || (is_dir && !is_dump)))
         err = pfs_fail(PFS_EINVAL, "a logical import needs a URL or a dump, and can't switch over");
     if (!err && im->replaces && !im->restore)

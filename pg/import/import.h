@@ -38,7 +38,9 @@ struct pfs_pg_import {
     bool is_cluster_dump; /* a result: the dump has template1, as that of pg_dumpall does */
     /* Unless NULL, called to fill transfer.to instead of copying the original's files. */
     int (*restore)(struct pfs_pg_import *im);
-    const char *backup;        /* for `restore`: a dump's file, or a pgBackRest stanza */
+    const char *backup;      /* for `restore`: a dump's file, or a pgBackRest stanza */
+    char *const *more_dumps; /* the files that are loaded after that dump */
+    unsigned n_more_dumps;
     const char *backup_config; /* pgBackRest's configuration file; "": its default */
     /* Fills a new cluster's database instead of pg_dump, while its server runs; or NULL. */
     int (*fill)(const struct pfs_pg_import *im);
@@ -95,8 +97,8 @@ int pfs_pg_import_connect(struct pfs_pg_import *im, const char *conninfo,
 /* Copy the original into the branch with this root. */
 int pfs_pg_import_copy(struct pfs_pg_import *im, const char *root) PFS_MUST_USE;
 
-/* Implementations of `restore`. In import_dump.c: create a new cluster, and load into it the dump
- * in the file im->backup, or a dump of im->conn's database. */
+/* Implementations of `restore`. In import_dump.c: create a new cluster, and load into it the dumps
+ * in im->backup and im->more_dumps, or a dump of im->conn's database. */
 int pfs_pg_import_dump(struct pfs_pg_import *im) PFS_MUST_USE;
 /* In import_backup.c. The first function copies the base backup in im->from. The second restores
  * pgBackRest's oldest backup, or its newest if this import replaces an earlier one. */

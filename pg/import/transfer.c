@@ -14,6 +14,7 @@
 #include "base/notice.h"
 #include "base/path.h"
 #include "pg/cluster/cluster.h"
+#include "pg/cluster/copy_files.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/policy/cluster_detach.h"
@@ -151,14 +152,21 @@ void pfs_pg_transfer_release(struct pfs_pg_transfer *t)
 
 /* --- files ------------------------------------------------------------------------------------ */
 
-/* The original may have changed since an earlier attempt, and file times are too coarse to tell.
- * Links that lead out of the directory are followed, so that the copy stands alone. */
+/* Copy the entries that match `only`. In a first attempt, the bulk of them is copied ahead, which is
+ * much faster. rsync has the last word: it follows links that lead out of the directory, so that the
+ * copy stands alone. The original may have changed since an earlier attempt, and file times are too
+ * coarse to tell. */
 static int copy_dir(const struct pfs_pg_transfer *t, const char *from, const char *to,
-                    const char *only)
+                    const char *only, const char *bulk)
 {
+    const struct pfs_path source = pfs_path("%s/%s", t->from->data, from);
+    const struct pfs_path copy = pfs_path("%s/%s", t->work.s, to);
     const bool trusts_times = t->is_patched && strcmp(from, "pg_wal") != 0;
+    int err;
 
     pfs_notice("copying %s", to);
+    if (!t->resumes && !t->patches && (err = pfs_pg_copy_files(t->from, source.s, copy.s, bulk)))
+        return err;
     return pfs_pg_run_tool(
         t->from,
         PFS_ARGS("rsync", "-rlpt", "--copy-unsafe-links", "--mkpath", "--delete", "--inplace",
@@ -170,8 +178,8 @@ static int copy_dir(const struct pfs_pg_transfer *t, const char *from, const cha
                  t->patches ? "-IB8192" : "-B8192", t->progress ? "--info=progress2" : "--quiet",
                  "--exclude=/pg_wal", "--exclude=/pg_tblspc/*", "--exclude=/postmaster.pid",
                  "--exclude=/postmaster.opts", "--exclude=/lost+found",
-                 pfs_path("--include=/%s", only).s, "--exclude=/*",
-                 pfs_path("%s/%s/", t->from->data, from).s, pfs_path("%s/%s/", t->work.s, to).s));
+                 pfs_path("--include=/%s", only).s, "--exclude=/*", pfs_path("%s/", source.s).s,
+                 pfs_path("%s/", copy.s).s));
 }
 
 /* An empty one was dropped while the copy was a standby. */
@@ -191,8 +199,10 @@ static int link_tablespace(const struct pfs_pg_transfer *t, const char *oid)
 /* Clusters of other versions may share a tablespace's directory. */
 static int copy_tablespace(const struct pfs_pg_transfer *t, const char *oid)
 {
-    return copy_dir(t, pfs_path("pg_tblspc/%s", oid).s, pfs_path("tablespaces/%s", oid).s,
-                    pfs_path("PG_%s_*", t->from->version).s);
+    const struct pfs_path own = pfs_path("PG_%s_*", t->from->version);
+
+    return copy_dir(t, pfs_path("pg_tblspc/%s", oid).s, pfs_path("tablespaces/%s", oid).s, own.s,
+                    own.s);
 }
 
 static int drop_if_stale(const struct pfs_pg_transfer *t, const char *oid)
@@ -243,10 +253,10 @@ int pfs_pg_transfer_clear(const struct pfs_pg_transfer *t)
 
 int pfs_pg_transfer_files(const struct pfs_pg_transfer *t)
 {
-    int err = copy_dir(t, ".", "data", "*");
+    int err = copy_dir(t, ".", "data", "*", "base");
 
     if (!err)
-        err = copy_dir(t, "pg_wal", "data/pg_wal", "*");
+        err = copy_dir(t, "pg_wal", "data/pg_wal", "*", "[0-9A-F]*");
     return err ? err : each_name(t, t->from->data, "pg_tblspc", copy_tablespace);
 }
 

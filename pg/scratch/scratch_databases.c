@@ -1,6 +1,7 @@
 /* Links a cluster's `base` to a scratch directory, and gives a branch of it its own again. */
 #include "pg/scratch/scratch_databases.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -16,9 +17,11 @@
 #include "fs/client/compute_mount.h"
 #include "fs/postgres/markers.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/roles.h"
 #include "pg/config/config_values.h"
 #include "pg/process/server.h"
 #include "pg/process/server_pause.h"
+#include "pg/sql/sql.h"
 
 #define TOLERANCE       "ignore_invalid_pages"
 #define TOLERANCE_SINCE 13 /* the first version of Postgres with that setting */
@@ -173,6 +176,84 @@ int pfs_pg_scratch_use(const struct pfs_pg_cluster *c, const char *dir)
         pfs_pg_owner_end();
     }
     pfs_server_resume(&pause, 0);
+    pfs_close_quietly(lock);
+    return err;
+}
+
+/* The caller's environment may name the run's role and database. A session in template1 makes CREATE
+ * DATABASE wait, so that is the second choice. */
+static int open_superuser_session(const struct pfs_pg_cluster *c, struct pfs_pg_session **out)
+{
+    const struct pfs_pg_role role = pfs_pg_role_choose(c, true);
+    struct pfs_pg_server server = {0};
+    const int err = pfs_pg_server_inspect(c->data, &server);
+    const struct pfs_path port = pfs_path("%u", server.port);
+
+    if (err || !server.ready)
+        return err ? err : pfs_fail(PFS_EBUSY, "no server is ready on %s", c->data);
+    if (pfs_pg_sql_open_as(c, server.sockets, port.s, role.name, NULL, "postgres", out) == 0)
+        return 0;
+    return pfs_pg_sql_open_as(c, server.sockets, port.s, role.name, NULL, "template1", out);
+}
+
+/* CREATE DATABASE has its directory before others see its row, and locks pg_database meanwhile. So
+ * that lock is looked for first. Errors: PFS_EBUSY there is one. */
+static int list_databases(const struct pfs_pg_cluster *c, struct pfs_pg_session **s)
+{
+    int err = open_superuser_session(c, s);
+
+    if (!err)
+        err = pfs_pg_sql(*s,
+                         "select from pg_locks where relation = 'pg_database'::regclass "
+                         "and mode = 'RowExclusiveLock'",
+                         NULL, NULL, 0);
+    if (!err && pfs_pg_sql_rows(*s) > 0)
+        return PFS_EBUSY;
+    return err ? err : pfs_pg_sql(*s, "select oid from pg_database", NULL, NULL, 0);
+}
+
+static bool is_listed(const struct pfs_pg_session *list, const char *oid)
+{
+    for (int i = 0; i < pfs_pg_sql_rows(list); i++)
+        if (strcmp(pfs_pg_sql_value(list, i, 0), oid) == 0)
+            return true;
+    return false;
+}
+
+static int is_own_database(const struct dirent *entry)
+{
+    return entry->d_type == DT_DIR && isdigit((unsigned char)*entry->d_name);
+}
+
+/* The link goes first, so that a capture never finds it dangling. */
+static int remove_database(const struct pfs_pg_cluster *c, const char *dir, const char *oid)
+{
+    const int err = pfs_pg_remove_as_owner(c, pfs_path("base/%s", oid).s);
+
+    return err ? err : pfs_pg_remove_tree_as_owner(c, pfs_path("%s/%s", dir, oid).s);
+}
+
+int pfs_pg_scratch_free_dropped(const struct pfs_pg_cluster *c, const char *dir)
+{
+    struct pfs_pg_session *list = NULL;
+    struct dirent **entries;
+    const int n = scandir(dir, &entries, is_own_database, NULL);
+    bool is_own = false;
+    int lock = -1, err = 0;
+
+    if (n < 0)
+        return pfs_fail_errno(errno, "%s", dir);
+    if (n > 0 && !(err = pfs_pg_server_lock(c, &lock)))
+        err = pfs_pg_scratch_is_own(c, &is_own);
+    if (!err && is_own)
+        err = list_databases(c, &list);
+    for (int i = 0; i < n; i++) {
+        if (!err && is_own && !is_listed(list, entries[i]->d_name))
+            err = remove_database(c, dir, entries[i]->d_name);
+        free(entries[i]);
+    }
+    free(entries);
+    pfs_pg_sql_close(&list);
     pfs_close_quietly(lock);
     return err;
 }

@@ -35,6 +35,11 @@
  * pfs_server_pause_and_wait(). */
 int pfs_pg_scratch_use(const struct pfs_pg_cluster *c, const char *dir) PFS_MUST_USE;
 
+/* Remove the files of dropped databases from `dir`, an earlier scratch directory. DROP DATABASE
+ * leaves them, since they are behind a link. Errors: PFS_EBUSY a database is being created or
+ * dropped; those of files and of a session with the running server. */
+int pfs_pg_scratch_free_dropped(const struct pfs_pg_cluster *c, const char *dir) PFS_MUST_USE;
+
 /* Whether `base` is a link to a scratch directory. */
 bool pfs_pg_scratch_is_linked(const char *data);
 

@@ -8,6 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/hex.h"
+#include "base/path.h"
+
 #define ITERATIONS 4096 /* as in Postgres */
 #define KEY_BYTES  SHA256_DIGEST_LENGTH
 
@@ -70,4 +73,17 @@ int pfs_pg_password_verifier_with(const char *password, const void *salt,
     snprintf(out->s, sizeof(out->s), "SCRAM-SHA-256$%d:%s$%s:%s", ITERATIONS, (char *)salt_text,
              (char *)stored_text, (char *)server_text);
     return 0;
+}
+
+bool pfs_pg_password_md5(const char *first, const char *second, struct pfs_pg_verifier *out)
+{
+    const struct pfs_path text = pfs_path("%s%s", first, second);
+    unsigned char hash[EVP_MAX_MD_SIZE];
+    unsigned len;
+
+    if (EVP_Digest(text.s, strlen(text.s), hash, &len, EVP_md5(), NULL) != 1)
+        return false;
+    strcpy(out->s, PFS_PG_MD5_PREFIX);
+    pfs_hex_encode(hash, len, out->s + strlen(PFS_PG_MD5_PREFIX));
+    return true;
 }

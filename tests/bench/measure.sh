@@ -46,6 +46,7 @@ hang_seconds=${BENCH_HANG:-1800}
 . "$here/bucket_commits.sh"
 . "$here/cold_bucket.sh"
 . "$here/lost_compute.sh"
+. "$here/imports.sh"
 . "$here/volumes.sh"
 . "$here/readers.sh"
 . "$here/many_branches.sh"
@@ -57,7 +58,7 @@ short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
 long=(history sustained sustained-copies sustained-slow transactions transactions-slow
     sysbench half-load serial sustained-served copies db-create test-suite
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
-    pageserver-reads bucket-commits bucket-cold bucket-recovery remote)
+    pageserver-reads bucket-commits bucket-cold bucket-recovery import remote)
 on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
     volumes-misses alternating append load load-model bucket-cold-limited bucket-cold-schema
     bucket-cold-large)

@@ -1,6 +1,5 @@
 #include "apps/dev/address/password_check.h"
 
-#include <openssl/evp.h>
 #include <openssl/rand.h>
 #include <stdio.h>
 
@@ -9,8 +8,7 @@
 #include "base/path.h"
 #include "pg/wire/message_decode.h"
 
-#define MECHANISM  "SCRAM-SHA-256"
-#define MD5_PREFIX "md5"
+#define MECHANISM "SCRAM-SHA-256"
 
 /* The name comes from a stranger, so it is passed in hexadecimal. */
 #define PASSWORD_SQL                                                                               \
@@ -46,20 +44,6 @@ bool pfs_password_look_up(struct pfs_password_check *p, struct pfs_backend *b,
 
 /* --- MD5 -------------------------------------------------------------------------------------- */
 
-/* Postgres stores this of the password and the role. A client sends it of that and the salt. */
-static bool md5_of(const char *first, const char *second, struct pfs_pg_verifier *out)
-{
-    const struct pfs_path text = pfs_path("%s%s", first, second);
-    unsigned char hash[EVP_MAX_MD_SIZE];
-    unsigned len;
-
-    if (EVP_Digest(text.s, strlen(text.s), hash, &len, EVP_md5(), NULL) != 1)
-        return false;
-    strcpy(out->s, MD5_PREFIX);
-    pfs_hex_encode(hash, len, out->s + strlen(MD5_PREFIX));
-    return true;
-}
-
 /* It has no zero byte, so it can be handled as text. */
 static bool make_md5_salt(struct pfs_password_check *p)
 {
@@ -75,8 +59,8 @@ bool pfs_password_derive(struct pfs_password_check *p, struct pfs_pg_password se
 {
     if (pfs_pg_password_mix(&secret, p->role) || pfs_pg_password_make(&p->nonce))
         return false;
-    if (strncmp(p->own.s, MD5_PREFIX, strlen(MD5_PREFIX)) == 0)
-        return make_md5_salt(p) && md5_of(secret.s, p->role, &p->derived);
+    if (strncmp(p->own.s, PFS_PG_MD5_PREFIX, strlen(PFS_PG_MD5_PREFIX)) == 0)
+        return make_md5_salt(p) && pfs_pg_password_md5(secret.s, p->role, &p->derived);
     if (pfs_scram_verifier_like(&p->own, secret.s, &p->derived))
         return true;
     return pfs_pg_password_verifier(secret.s, &p->derived) == 0;
@@ -110,7 +94,8 @@ static bool proves(struct pfs_password_check *p, const struct pfs_pg_message *m,
     struct pfs_pg_verifier expected;
 
     if (*p->md5_salt)
-        return md5_of(verifier->s + strlen(MD5_PREFIX), p->md5_salt, &expected) &&
+        return pfs_pg_password_md5(verifier->s + strlen(PFS_PG_MD5_PREFIX), p->md5_salt,
+                                   &expected) &&
                pfs_pg_message_has_password(m, expected.s);
     p->scram.verifier = *verifier;
     return pfs_scram_check(&p->scram, pfs_path("%.*s", (int)m->len, m->body).s);

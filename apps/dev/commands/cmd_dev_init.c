@@ -308,7 +308,8 @@ static int init(struct dev_call *c, struct cmd_pg_options *o, const char *source
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    struct cmd_pg_options o = {.logical = true, .replace = true, .operand_is_optional = true};
+    struct cmd_pg_options o = {
+        .logical = true, .replace = true, .operand_is_optional = true, .takes_more_dumps = true};
     int code = cmd_pg_read_options(cmd, argc, argv, 1, &o);
     struct dev_call c = {
         .database = o.database, .role = o.role, .json = o.json, .db.applies = true};
@@ -329,11 +330,12 @@ const struct cmd cmd_dev_init = {
     .name = "dev init",
     .from = CMD_FIRST_OPERAND,
     .summary = "load a dump, start a database and print its URL",
-    .usage = "[DUMP|URL] [OPTION...]",
+    .usage = "[DUMP...|URL] [OPTION...]",
     .help = "Load a dump, or the database at a URL, into a volume for this git repository;\n"
             "without either, begin with an empty database. Then start a copy for the current\n"
             "git branch, and print its URL. It needs no root. Run it again to load newer\n"
             "data: the options are remembered, and existing databases keep their data.\n"
+            "Several files are loaded in the order given, such as a schema and its data.\n"
             "--database renames the dump's database, and --role creates a role that it lacks.\n"
             "--superuser, --role and --set need no dump, and also reach existing databases.\n"
             "With a pagefs.conf, `pagefs dev up` is enough; this loads its dumps again.\n",

@@ -87,11 +87,23 @@ static bool is_ascii(const char *text)
     return !*text;
 }
 
+/* Hash the password as the server would, since that decides how clients log in. */
+static int hash_password(struct pfs_pg_session *s, const struct pfs_dev_entry *e,
+                         struct pfs_pg_verifier *out)
+{
+    char method[32];
+    const int err = pfs_pg_sql(s, "show password_encryption", NULL, method, sizeof(method));
+
+    if (err || (strcmp(method, "md5") == 0 && pfs_pg_password_md5(e->value, e->subject, out)))
+        return err;
+    return pfs_pg_password_verifier_with(e->value, SALT, out);
+}
+
 /* Only Postgres can normalize a password that isn't ASCII, so that is set each time. */
 static int set_password(struct pfs_pg_session *s, const struct pfs_dev_entry *e)
 {
     struct pfs_pg_verifier verifier;
-    const int err = pfs_pg_password_verifier_with(e->value, SALT, &verifier);
+    const int err = hash_password(s, e, &verifier);
 
     if (err)
         return err;

@@ -69,6 +69,8 @@ static void test_cpu_limit__memory(void **state)
     assert_true(pfs_memory_limit_bytes(root) > 8192);
     (void)is_unlimited_after("echo 8192 >m/memory.max");
     assert_int_equal(pfs_memory_limit_bytes(root), 8192);
+    (void)is_unlimited_after("echo 6144 >m/n/memory.high");
+    assert_int_equal(pfs_memory_limit_bytes(root), 6144);
     (void)is_unlimited_after("echo 4:memory:/docker/1 >$P/cgroup && mkdir memory && "
                              "echo 4096 >memory/memory.limit_in_bytes");
     assert_int_equal(pfs_memory_limit_bytes(root), 4096);

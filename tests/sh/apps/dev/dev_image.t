@@ -88,7 +88,7 @@ git switch -qc feature && ask app:secret shop 'update far set n = 0' && git swit
 ok "other files stay in a tablespace's directory" \
     test -e "$root/var/lib/postgresql/space/other-file"
 outputs 'each branch has its own tablespace' 5 ask app:secret shop 'table far'
-says 'far' "pagefs' commands work with that superuser" inside pagefs dev log --since -1h
+says 'CREATE DATABASE later' "pagefs' commands work with that superuser" inside pagefs dev log --since -1h
 ok '... also dev diff' inside pagefs dev diff
 ok '... and rehearse' inside pagefs rehearse -- psql -Xc 'create table rehearsed ()'
 
@@ -168,6 +168,23 @@ it replaces the file of initdb | show default_text_search_config | pg_catalog.si
 END
 ok "the file's quotes are understood" \
     grep -q "^application_name = 'it''s # here'" "$root/run/postgresql/pagefs-dev/environment.conf"
+
+new_service POSTGRES_PASSWORD=secret POSTGRES_HOST_AUTH_METHOD=md5 \
+    POSTGRES_INITDB_ARGS=--auth-host=md5
+echo 'create table listed ()' >"$scripts/1.sql" && chmod 750 "$scripts"
+fails 1 "can't list /docker-entrypoint-initdb.d" "a folder that can't be listed ends it" up
+chmod 755 "$scripts"
+ok '... and the next start runs its scripts' eval 'up && ask postgres:secret postgres "table listed"'
+# The type of the server's first message: 5 is AuthenticationMD5Password.
+first_request() {
+    python3 -c 'import socket
+link = socket.create_connection(("127.0.0.1", 5432))
+link.sendall(b"\0\0\0\x17\0\3\0\0user\0postgres\0\0")
+print(link.makefile("rb").read(9)[8])'
+}
+outputs 'with md5, a client is asked for that' 5 first_request
+kill -HUP "$container"
+ok "SIGHUP doesn't end it" grep -Eq '^SigIgn:.*[13579bdf]$' "/proc/$container/status"
 
 new_service POSTGRES_PASSWORD=secret POSTGRES_INITDB_ARGS=--auth=scram-sha-256
 as_user=(-S "$(id -u nobody)" -G "$(id -g nobody)")

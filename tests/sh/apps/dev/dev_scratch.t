@@ -225,11 +225,15 @@ outputs '... and the earlier ones, as an ordinary database' 2 at "$url" "$count"
 
 hold
 create early
+create dropped
+dropped=$(me realpath "$data/base/$(oid_of dropped)")
 fallocate -l 1G /dev/shm/other
 has_switched() { grep -q 'further databases go to disk' "$T/spawn.$runner.log"; }
 ok 'a run notices that memory is short' wait_for 60 has_switched
 at "$url" 'create database late template early'
 ok '... and puts the next database on disk' is_below late "$project/volume.scratch"
+at "$url" 'drop database dropped'
+ok "a dropped database's memory is freed" wait_for 60 test ! -e "$dropped"
 outputs 'a copy has those in memory' 1000 rows_at "$name" early
 outputs '... and those on disk' 1000 rows_at "$name" late
 kill -KILL "$runner"
@@ -250,4 +254,9 @@ finish
 url=$(dev url) data=$project/mount/branches/main/data
 create durable
 ok 'outside a run, too' is_below durable "$data"
+if me "$PGBIN/postgres" -D "$data" -c file_copy_method=clone -C port >/dev/null 2>&1; then
+    quietly dev init --set file_copy_method=clone
+    ok 'a run copies a template, although the project clones files' \
+        dev run -- psql -Xc 'create database tests template template0 strategy file_copy'
+fi
 done_testing

@@ -52,7 +52,7 @@ fails 1 'already has a cluster' '... and is not overwritten' pagefs import "$old
 pg_stop "$old"
 mv "$old/base" "$T/base" && ln -s "$T/base" "$old/base"
 chmod 0 "$T/a=space"/*
-fails 1 'rsync has failed' 'a stopped cluster that cannot be read' pagefs import "$old" "$T/cold"
+fails 1 'Permission denied' 'a stopped cluster that cannot be read' pagefs import "$old" "$T/cold"
 fails 125 'no cluster' '... leaves nothing to be started' copy_has "$T/cold" 'select 1'
 chmod 700 "$T/a=space"/*
 says 'going on.*100%' '... goes on, with progress' on_terminal pagefs import "$old" "$T/cold"

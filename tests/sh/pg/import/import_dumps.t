@@ -77,6 +77,18 @@ fails 0 'no schema typo to exclude' 'a URL' import --exclude-schema typo \
     --logical "host=$PGSOCKETS port=$port dbname='it\\'s shop'"
 arrived
 
+ok 'CR line ends, and a blank after the rows' \
+    import <(sed '/^COPY public/,/^$/s/^\\\.$/& /' "$T/plain" | tr '\n' '\r' | gzip)
+arrived postgres
+mkdir "$T/parts" && dump --section=pre-data >"$T/parts/9-schema.sql" &&
+    dump --section=data --section=post-data | gzip >"$T/parts/10-data.sql.gz" || bail 'no parts'
+ok 'a directory of numbered scripts' import "$T/parts"
+arrived postgres
+ok 'two archives and a script, which goes on in their database' \
+    import <(dump -Fc --section=pre-data) <(dump -Fc --section=data) \
+    <(echo '\set unused 1' && dump --section=post-data)
+arrived
+
 # ---- refusals ------------------------------------------------------------------------------------
 
 for last in '^DROP TABLE' '^COPY public' '^GRANT'; do
@@ -84,6 +96,10 @@ for last in '^DROP TABLE' '^COPY public' '^GRANT'; do
 done
 fails 1 'cut short' '... also without comments' \
     import <(sed -E '/^(--|\\.*restrict)/d; /^COPY public/q' "$T/plain")
+fails 1 'short.sql: it is cut short' '... also in a second file' import "$T/parts/9-schema.sql" \
+    "$(dump -a | sed '/^COPY public/q' >"$T/short.sql" && echo "$T/short.sql")"
+touch "$T/parts/drop.sql"
+fails 1 'give no order.*drop.sql' 'a directory whose scripts have no order' import "$T/parts"
 fails 1 'cut short' 'gzip without its checksum' import <(gzip <"$T/plain" | head -c-4)
 fails 1 'damaged' 'half an archive' import <(head -c2000 "$T/custom")
 fails 1 'creates nothing' 'an empty file' import /dev/null
@@ -117,7 +133,7 @@ CREATE EXTENSION IF NOT EXISTS absent WITH SCHEMA public;
 $cron
 CREATE TABLE provider.secrets (n int);
 CREATE TABLE public.vectors (v public.absent);
-CREATE TABLE public.big (id int, pad text COLLATE pg_catalog."xx_XX", pid int DEFAULT 0);
+CREATE TABLE public.big (id int, pad text COLLATE pg_catalog."xx_XX");
 COPY public.vectors (v) FROM stdin;
 1
 \\.
@@ -125,13 +141,15 @@ COPY public.big (id, pad) FROM stdin;
 $(rows 13000)
 \\.
 ALTER TABLE ONLY public.big ADD CONSTRAINT big_pkey PRIMARY KEY (id);
-CREATE INDEX second ON public.big USING btree (pid);
+CREATE INDEX second ON public.big USING btree (id);
 COMMENT ON INDEX public.second IS 'after its batch';
 ALTER DATABASE far SET of_the_future TO 1;
 CREATE SUBSCRIPTION feed CONNECTION 'host=$T' PUBLICATION p WITH (connect = false);
 SQL
 options=(--force --set work_mem=5MB --exclude-schema provider)
 fails 1 'xx_XX.UTF-8.*--locale C.UTF-8' 'a missing locale' import "${options[@]}" "$T/foreign"
+fails 1 "Linux doesn't have: give --locale" '... of Windows' \
+    import "${options[@]}" <(sed 's/xx_XX.UTF-8/English_United States.1252/' "$T/foreign")
 options+=(--locale C.UTF-8)
 fails 1 '--exclude-extension absent' 'a missing extension' import "${options[@]}" "$T/foreign"
 unlike "$err" restoring '... is named before the load'
@@ -140,11 +158,11 @@ fails 0 'left out.*TABLE public.vectors.*of_the_future.*subscription feed' 'omis
     import "${options[@]}" "$T/foreign"
 fails 1 pg_future 'nothing is left out of a transaction' \
     import - <<<'BEGIN; CREATE TABLE t (); GRANT pg_future TO app; COMMIT;'
-fails 1 'COPY public.big.*invalid input' 'an error in a batch counts' \
+fails 1 'COPY public.big.*invalid input' 'an error in a job counts' \
     import "${options[@]}" <(sed 's/^12999/x/' "$T/foreign")
 start
-outputs 'all rows arrive, in several parts' '13000|84506500|t|2||5MB' ask "select count(*), sum(id),
-    count(distinct xmin::text) > 2, (select count(*) from pg_indexes where tablename = 'big'),
+outputs 'all rows arrive' '13000|84506500|2||5MB' ask "select count(*), sum(id),
+    (select count(*) from pg_indexes where tablename = 'big'),
     to_regnamespace('provider'), current_setting('work_mem') from big" -d far
 stop
 pg_stop "$T/prod"

@@ -8,7 +8,7 @@ m=$T/m port=$(free_port)
 export PAGEFS_VOLUME=$m
 mkvol "$T/v" && mount_vol "$T/v" "$m" || bail 'no mount'
 
-# The large table is loaded by several sessions. The last session is slow to exit, since it has
+# The large table is loaded by another session. The last session is slow to exit, since it has
 # temporary tables to drop, and only then reports the rows that it has inserted.
 cat >"$T/dump.sql" <<SQL
 CREATE DATABASE "it's shop";

@@ -1,8 +1,9 @@
 #!/bin/bash
 # tier: full
-# `pg start` shows how far production has replayed its WAL.
+# `pg start` shows how far production has replayed its WAL, and prefetches the pages that it names.
 . "$(dirname "$0")/../../lib.sh"
 need_postgres
+need strace
 m=$T/m port=$(free_port)
 mkvol "$T/volume" && mount_vol "$T/volume" "$m" -o branch=main || bail 'no mount'
 run_initdb "$m/db" && echo "unix_socket_directories = '$PGHOST'" >>"$m/db/postgresql.conf" &&
@@ -33,5 +34,15 @@ kill -CONT "$replayer"
 ok '... and the server starts' wait "$starter"
 adopt "$(head -n1 "$m/db/postmaster.pid")"
 outputs '... with all rows' 1000000 sql "$port" 'SELECT count(*) FROM t'
+
+# Without page images, the replay of these updates reads their pages.
+pg_stop "$m/db" && pg_start "$m/db" "$port" full_page_writes=off autovacuum=off || bail 'no server'
+table=$(sql "$port" "SELECT pg_relation_filepath('t')")
+sql "$port" 'DELETE FROM t WHERE i % 500 = 0'
+pg_kill9 "$(head -n1 "$m/db/postmaster.pid")"
+ok 'it starts after another crash' env ASAN_OPTIONS=detect_leaks=0 strace -yo "$T/calls" \
+    -e fadvise64 pagefs pg start main -V "$m" -D db -p "$port" --pg-bindir "$PGBIN"
+adopt "$(head -n1 "$m/db/postmaster.pid")"
+ok "... and has prefetched the table's pages" grep -q "$table>.*WILLNEED" "$T/calls"
 pg_stop "$m/db" immediate
 done_testing

@@ -133,6 +133,47 @@ static void test_dump_script__tokens_span_lines(void **state)
         assert_string_equal(outline(scripts[i][0]).s, scripts[i][1]);
 }
 
+#define BEGINS "-- PostgreSQL database dump\n"
+#define ENDS   "-- PostgreSQL database dump complete\n"
+#define ROWS   "COPY t FROM stdin;\n1\n\\.\n"
+
+static void test_dump_script__whole_or_cut_short(void **state)
+{
+    static const char *const scripts[][2] = {
+        {BEGINS ROWS ENDS, NULL},
+        {BEGINS ROWS BEGINS ROWS ENDS "ANALYZE;", NULL},
+        {"BEGIN;\n" BEGINS ROWS "COMMIT;\nANALYZE;", NULL},
+        {"COPY t FROM stdin;\n1\n\\. \t\r\n", NULL},
+        {BEGINS ROWS, "dump complete"},
+        {"CREATE ROLE r;\n" BEGINS ROWS, "begins at line 2"},
+        {BEGINS ROWS ENDS BEGINS ROWS, "begins at line 6"},
+        {ENDS BEGINS ROWS, "cut short"},
+        {BEGINS "BEGIN;\nSELECT 1;\nCOMMIT;\n", "cut short"},
+        {"BEGIN;\nCOMMIT;\n" BEGINS "COMMIT;\n", "cut short"},
+        {"-- PostgreSQL database cluster dump\n" BEGINS ROWS ENDS, "cut short at line 6"},
+        {BEGINS "\\restrict a\n" ROWS BEGINS ENDS, "cut short at line 7"},
+        {"COPY t FROM stdin (FORMAT csv);\n\\. \n", "the rows of the COPY at line 1"},
+        {ROWS "ANALYZE", "line 4 doesn't end with a semicolon"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++) {
+        struct pfs_path text = pfs_path("%s", scripts[i][0]);
+        FILE *f = fmemopen(text.s, strlen(text.s), "r");
+        struct pfs_dump_script s;
+        int err;
+
+        pfs_dump_script_init(&s, f);
+        while ((err = pfs_dump_next(&s)) == 1)
+            continue;
+        assert_int_equal(err, scripts[i][1] ? PFS_EINVAL : 0);
+        if (err)
+            assert_non_null(strstr(pfs_err_message(), scripts[i][1]));
+        pfs_dump_script_release(&s);
+        fclose(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -140,6 +181,7 @@ int main(void)
         cmocka_unit_test(test_dump_script__a_long_statement_keeps_few_tokens),
         cmocka_unit_test(test_dump_script__commands_of_psql),
         cmocka_unit_test(test_dump_script__tokens_span_lines),
+        cmocka_unit_test(test_dump_script__whole_or_cut_short),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
