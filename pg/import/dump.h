@@ -6,7 +6,7 @@
  *     dump_survey.c   first pass: is it complete, and what does it need?
  *     dump_adapt.c    second pass: change or leave out what can't apply to this cluster,
  *     dump_load.c     and run the rest
- *     dump_jobs.c     in several sessions where that is safe
+ *     dump_rows.c     with rows and indexes as jobs for several sessions (dump_jobs.c)
  *     dump_psql.c     instead of those three: a script that only psql can run
  *     dump_vacuum.c   afterwards: analyze and freeze all tables
  *
@@ -48,6 +48,7 @@ struct pfs_dump_source {
 
     /* Results of the survey. */
     struct pfs_path database; /* in which it begins: the one in which the previous file has ended */
+    bool joins_database;      /* an archive is loaded into that database, and not into its own */
     bool needs_psql;          /* it has psql commands that pg_dump doesn't write */
 };
 

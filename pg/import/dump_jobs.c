@@ -20,7 +20,7 @@ struct piece {
 struct entry {
     struct pfs_dump_job job; /* first, so that a job leads to its entry */
     STAILQ_ENTRY(entry) next;
-    STAILQ_HEAD(, piece) pieces;
+    STAILQ_HEAD(pieces, piece) pieces;
     char texts[];
 };
 
@@ -36,7 +36,7 @@ struct pfs_dump_jobs {
     pthread_mutex_t mu;
     pthread_cond_t changed;
     /* All below is guarded by mu, and so are the entries' pieces. */
-    STAILQ_HEAD(, entry) waiting;
+    STAILQ_HEAD(entries, entry) waiting;
     struct entry *incomplete; /* the job that gets more rows; or NULL */
     size_t queued_bytes;
     unsigned n_unfinished, n_workers;

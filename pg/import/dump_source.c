@@ -338,7 +338,8 @@ static int make_command(const struct pfs_dump *d, bool is_survey, struct command
     if (d->source->decoder)
         add(c, d->source->decoder);
     else if (d->source->format)
-        add(c, PFS_ARGS("pg_restore", "-Cf-", d->source->format));
+        add(c,
+            PFS_ARGS("pg_restore", d->source->joins_database ? "-f-" : "-Cf-", d->source->format));
     else
         err = add_pg_dump(d->im, c);
     if (!d->source->decoder && is_survey)

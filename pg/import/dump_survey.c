@@ -26,7 +26,7 @@ struct survey {
     unsigned depth;
     bool lacks_marks, has_lone_mark; /* in any source */
     /* Of the current source: */
-    bool has_marks, has_statements, creates;
+    bool has_marks, creates;
     uint64_t sql_bytes;
     struct pfs_progress progress;
 };
@@ -214,7 +214,6 @@ static int note_statement(void *survey, struct pfs_dump_script *s)
     int err = 0;
 
     pfs_progress_waiting(&v->progress, "the check of the dump");
-    v->has_statements = true;
     v->has_marks |= s->has_marks;
     v->has_lone_mark |= s->has_lone_mark;
     v->sql_bytes = pfs_max64(v->sql_bytes, s->read_bytes);
@@ -298,9 +297,12 @@ static int check_source(const struct survey *v)
     const struct pfs_dump *d = v->dump;
     const struct pfs_pg_import *im = d->im;
 
-    if (!v->has_marks && !(d->source == d->sources ? v->creates : v->has_statements))
-        return pfs_fail(PFS_EINVAL, "it is cut short, or isn't a dump: it creates nothing%s",
-                        d->n_sources > 1 && v->has_statements ? "; name the schema first" : "");
+    const bool is_first = d->source == d->sources;
+
+    if (is_first && d->n_sources > 1 && !v->creates)
+        return pfs_fail(PFS_EINVAL, "it creates nothing: name the file with the schema first");
+    if (!v->has_marks && (is_first ? !v->creates : d->source->size_bytes == 0))
+        return pfs_fail(PFS_EINVAL, "it is cut short, or isn't a dump: it creates nothing");
     if (d->source->needs_psql &&
         (!d->source->decoder || im->excluded_schemas || im->excluded_extensions || im->locale))
         return pfs_fail(PFS_EINVAL, "it has backslash commands that pg_dump doesn't write, so it "
@@ -314,8 +316,10 @@ static int survey_source(struct survey *v)
     int err;
 
     d->source->database = v->database;
+    /* A script doesn't tell which database it is from, so its tables are in postgres. */
+    d->source->joins_database = d->n_relations > 0 && strcmp(v->database.s, "postgres") == 0;
     v->script_dir_fd = d->source->dir_fd;
-    v->has_marks = v->has_statements = v->creates = false;
+    v->has_marks = v->creates = false;
     v->sql_bytes = 0;
     pfs_progress_start(&v->progress, true);
     err = pfs_dump_read(d, true, note_statement, v);

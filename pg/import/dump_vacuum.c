@@ -1,6 +1,9 @@
 /* Analyzes and freezes a cluster that was just loaded. Otherwise each of its copies would do that
  * again: set hint bits at its first scan, vacuum, and so store its own version of every page. */
+#include <string.h>
+
 #include "base/cancel.h"
+#include "base/notice.h"
 #include "base/parallel.h"
 #include "pg/import/dump.h"
 #include "pg/import/dump_jobs.h"
@@ -48,6 +51,13 @@ static int open_session(const struct pass *p, struct pfs_pg_session **out)
     return err ? err : pfs_pg_sql_runf(*out, "set synchronous_commit = local");
 }
 
+/* ANALYZE evaluates the expressions of statistics, which no row had to pass before. The classes are
+ * those of data exceptions and of PL/pgSQL. */
+static bool is_fault_of_data(const struct pfs_pg_session *s)
+{
+    return !strncmp(pfs_pg_sql_state(s), "22", 2) || !strncmp(pfs_pg_sql_state(s), "P0", 2);
+}
+
 static int run_list(void *pass, unsigned i)
 {
     const struct pass *p = pass;
@@ -57,6 +67,11 @@ static int run_list(void *pass, unsigned i)
     if (!err)
         err =
             pfs_pg_sql_runf(own ? own : p->first, "%s %s", p->command, pfs_pg_kept(p->lists, i, 0));
+    if (err == PFS_EIO && is_fault_of_data(own ? own : p->first)) {
+        pfs_notice("warning: some tables of database %s lack statistics; ANALYZE has failed: %s",
+                   p->database, pfs_err_message());
+        err = 0;
+    }
     pfs_pg_sql_close(&own);
     return err;
 }

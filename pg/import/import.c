@@ -154,6 +154,24 @@ static void find_source_files(const struct pfs_pg_options *o, struct pfs_pg_impo
     }
 }
 
+static int check_operands(const struct pfs_pg_import *im, const char *original, const char *target)
+{
+    struct stat st;
+
+    for (unsigned i = 0; im->n_more_dumps > 0 && i <= im->n_more_dumps; i++) {
+        const char *path = i == 0 ? original : im->more_dumps[i - 1];
+
+        if (!pfs_dump_is_at(path))
+            return pfs_fail(
+                PFS_ENOENT,
+                "there is no dump or script %s, and only these can be imported together",
+                strpbrk(path, "=:") ? "in a connection string" : path);
+    }
+    if ((stat(target, &st) == 0 && S_ISREG(st.st_mode)) || pfs_exists(target, "toc.dat"))
+        return pfs_fail(PFS_EINVAL, "%s isn't a volume: name the volume after the dumps", target);
+    return 0;
+}
+
 int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const char *target,
                        const struct pfs_pg_options *o, char **volume)
 {
@@ -163,8 +181,8 @@ int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const cha
               : is_dir ? find_here(original, o, im)
                        : pfs_pg_import_connect(im, original, o->bindir);
 
-    if (!err && im->n_more_dumps > 0 && !is_dump)
-        err = pfs_fail(PFS_EINVAL, "only dumps and scripts can be imported together");
+    if (!err)
+        err = check_operands(im, original, target);
     if (!err && im->restore && (im->switches || (is_dir && !is_dump)))
         err = pfs_fail(PFS_EINVAL, "a logical import needs a URL or a dump, and can't switch over");
     if (!err && im->replaces && !im->restore)
@@ -477,6 +495,8 @@ int pfs_pg_import_copy(struct pfs_pg_import *im, const char *root)
     int err = pfs_pg_transfer_begin(
         &im->from, root, im->replaces ? PFS_TRANSFER_REPLACES : PFS_TRANSFER_NEW, &im->transfer);
 
+    if (err == PFS_EEXIST && im->restore == pfs_pg_import_dump && !im->replaces && !im->mark)
+        pfs_fail(err, "%s, or give --replace for an earlier import", pfs_err_save().message);
     if (!err && !(err = check_replaceable(im, root)) && !im->restore)
         err = pfs_pg_import_try_config(im);
     if (!err)

@@ -152,10 +152,10 @@ void pfs_pg_transfer_release(struct pfs_pg_transfer *t)
 
 /* --- files ------------------------------------------------------------------------------------ */
 
-/* Copy the entries that match `only`. In a first attempt, the bulk of them is copied ahead, which is
- * much faster. rsync has the last word: it follows links that lead out of the directory, so that the
- * copy stands alone. The original may have changed since an earlier attempt, and file times are too
- * coarse to tell. */
+/* Copy the entries that match `only`. In a first attempt, the bulk of them is copied ahead, which
+ * is much faster. rsync has the last word: it follows links that lead out of the directory, so that
+ * the copy stands alone. The original may have changed since an earlier attempt, and file times are
+ * too coarse to tell. */
 static int copy_dir(const struct pfs_pg_transfer *t, const char *from, const char *to,
                     const char *only, const char *bulk)
 {

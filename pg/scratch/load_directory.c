@@ -19,17 +19,23 @@
 #include "pg/cluster/owner.h"
 #include "pg/process/server.h"
 
-#define PREFIX         "pagefs-load-"
-#define TEMPLATE       PREFIX "XXXXXX"
-#define MIN_FREE_BYTES (UINT64_C(2) << 30)
-#define WATCH_MS       100
+#define PREFIX     "pagefs-load-"
+#define TEMPLATE   PREFIX "XXXXXX"
+#define KEPT_BYTES (UINT64_C(2) << 30)
+#define KEPT_PART  10 /* of the disk */
+#define WATCH_MS   100
 
-/* 0 if that can't be found out. */
-static uint64_t free_bytes(int fd)
+/* The free space that the load and its copy may use together; 0 if that can't be found out. */
+static uint64_t spare_bytes(int fd)
 {
     struct statvfs fs;
 
-    return fstatvfs(fd, &fs) == 0 ? fs.f_bavail * (uint64_t)fs.f_frsize : 0;
+    if (fstatvfs(fd, &fs) != 0)
+        return 0;
+    const uint64_t available = fs.f_bavail * (uint64_t)fs.f_frsize;
+    const uint64_t kept = pfs_max64(fs.f_blocks * (uint64_t)fs.f_frsize / KEPT_PART, KEPT_BYTES);
+
+    return available - pfs_min64(available, kept);
 }
 
 /* Returns the descriptor that holds the lock, or -1 if the directory is in use, or isn't ours. */
@@ -96,10 +102,8 @@ static bool make_in(const char *parent, uint64_t bytes, struct pfs_load_director
     if (!mkdtemp(out->path.s))
         return false;
     out->fd = lock_own(out->path.s);
-    const uint64_t available = free_bytes(out->fd);
-
-    out->min_free_bytes = pfs_max64(available / 2, MIN_FREE_BYTES);
-    if (available > out->min_free_bytes + bytes && fchmod(out->fd, 0711) == 0)
+    out->share_bytes = spare_bytes(out->fd) / 2;
+    if (out->share_bytes > bytes && fchmod(out->fd, 0711) == 0)
         return true;
     (void)rmdir(out->path.s);
     pfs_close_quietly(out->fd);
@@ -136,7 +140,7 @@ static void *watch(void *directory)
 
     while (!dir->has_run_out && !stop.revents) {
         (void)poll(&stop, 1, WATCH_MS);
-        dir->has_run_out = free_bytes(dir->fd) < dir->min_free_bytes;
+        dir->has_run_out = spare_bytes(dir->fd) < dir->share_bytes;
     }
     if (dir->has_run_out)
         (void)pfs_pg_server_shut_down(dir->server, SIGQUIT);

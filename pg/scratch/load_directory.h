@@ -5,8 +5,8 @@
  * 1. The directory is on the volume's own filesystem, so the data reaches no other disk, which
  *    might lack encryption. It is beside the volume or, if the cluster's owner can't get there, in
  *    the directory for temporary files.
- * 2. The load may use half of the space that is free at its beginning, since its copy in the volume
- *    may need as much again. It leaves at least 2 GiB.
+ * 2. A tenth of the disk stays free, and at least 2 GiB: with less, volumes give up history. The
+ *    load may use half of the other free space, since its copy may need as much again.
  * 3. The directory is locked while it is in use. The next load removes one that a killed command
  *    has left. */
 #ifndef PFS_PG_SCRATCH_LOAD_DIRECTORY_H
@@ -18,9 +18,9 @@
 #include "pg/cluster/cluster.h"
 
 struct pfs_load_directory {
-    struct pfs_path path; /* this process owns it, and others may traverse it */
-    int fd;               /* holds the lock */
-    uint64_t min_free_bytes;
+    struct pfs_path path;    /* this process owns it, and others may traverse it */
+    int fd;                  /* holds the lock */
+    uint64_t share_bytes;    /* what the load may use, and as much must stay for its copy */
     atomic_bool has_run_out; /* the load needs more space than it may use */
 
     /* While a server is watched. */

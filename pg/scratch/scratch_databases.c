@@ -180,8 +180,8 @@ int pfs_pg_scratch_use(const struct pfs_pg_cluster *c, const char *dir)
     return err;
 }
 
-/* The caller's environment may name the run's role and database. A session in template1 makes CREATE
- * DATABASE wait, so that is the second choice. */
+/* The caller's environment may name the run's role and database. A session in template1 makes
+ * CREATE DATABASE wait, so that is the second choice. */
 static int open_superuser_session(const struct pfs_pg_cluster *c, struct pfs_pg_session **out)
 {
     const struct pfs_pg_role role = pfs_pg_role_choose(c, true);

@@ -29,8 +29,8 @@ int pfs_pg_password_verifier(const char *password, struct pfs_pg_verifier *out) 
 int pfs_pg_password_verifier_with(const char *password, const void *salt,
                                   struct pfs_pg_verifier *out) PFS_MUST_USE;
 
-/* With password_encryption=md5, Postgres stores this of the password and the role. A client sends it
- * of that and a salt. False: OpenSSL has no MD5, as in FIPS mode. */
+/* With password_encryption=md5, Postgres stores this of the password and the role. A client sends
+ * it of that and a salt. False: OpenSSL has no MD5, as in FIPS mode. */
 #define PFS_PG_MD5_PREFIX "md5"
 bool pfs_pg_password_md5(const char *first, const char *second,
                          struct pfs_pg_verifier *out) PFS_MUST_USE;

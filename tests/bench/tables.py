@@ -36,9 +36,10 @@ COLD_SYSTEMS = {
     "store": "mount", "restored": "restored", "aged": "aged", "past": "past", "served": "served",
     "s3backer": "s3backer", "download": "curl",
 }  # fmt: skip
+COLD_VOLUMES = [system for system in COLD_SYSTEMS if system != "s3backer"]
 
 
-def cold_table(title: str, case: str) -> Table:
+def cold_table(title: str, case: str, *systems: str) -> Table:
     rows = [
         ("fill", "8 clients' lookups, until 80 % of their rate from the cache", "s"),
         ("fill-requests", "Requests until then", ""),
@@ -53,7 +54,15 @@ def cold_table(title: str, case: str) -> Table:
         ("start-unread", "Fetched until then, and not read", "MiB"),
     ]
     named = ((f"{case}-{name}", text, unit) for name, text, unit in rows)
-    return table(title, COLD_SYSTEMS, [], *named)
+    return table(title, {system: COLD_SYSTEMS[system] for system in systems}, [], *named)
+
+
+def import_rows(database: str, text: str) -> list[tuple[str, str, str]]:
+    return [
+        (f"import-{database}-custom", f"{text}: an archive", "s"),
+        (f"import-{database}-plain", "Plain SQL", "s"),
+        (f"import-{database}-cluster", "A stopped cluster", "s"),
+    ]
 
 
 def load_rows(name: str, text: str) -> list[tuple[str, str, str]]:
@@ -261,7 +270,10 @@ FIGURES = [
         ("bucket-copy", "COPY of 1 GB, until it is uploaded", "rows/s"),
         ("bucket-unsynced", "8 clients with `synchronous_commit=off`", "tps"),
     ),
-    cold_table("1.5 GB, on an empty machine", "bucket-cold"),
+    cold_table("1.5 GB, on an empty machine", "bucket-cold", *COLD_SYSTEMS),
+    cold_table("the same at 100 MB/s a connection", "bucket-cold-limited", *COLD_VOLUMES),
+    cold_table("15 GB, at 100 MB/s", "bucket-cold-large", *COLD_VOLUMES),
+    cold_table("an application, at 100 MB/s", "bucket-cold-schema", "restored"),
     table(
         "the restored backup of 1.5 GB", {"restored": "restored"}, [],
         ("bucket-cold-first-start", "Its very first start, which begins a new timeline", "s"),
@@ -269,6 +281,19 @@ FIGURES = [
         ("bucket-cold-rate-memory", "Lookups from the kernel's cache", "1/s"),
         ("bucket-cold-memory", "Until 80 % of that, on an empty machine", "s"),
         ("bucket-cold-memory-cached", "The same with a full disk cache", "s"),
+    ),
+    table(
+        "after a bulk load", {"store": "bucket", "served": "served", "ext4": "ext4"}, [],
+        ("lost-pg_ctl", "From mounting on a new machine until `pg_ctl start` returns", "s"),
+        ("lost-start", "The same with `pagefs pg start`", "s"),
+        ("lost-replica", "A new replica on a new machine", "s"),
+    ),
+    table(
+        "import", {"pagefs": "`import`", "dev": "`dev init`", "store": "bucket", "ext4": "ext4"},
+        TO_EXT4,
+        *import_rows("many", "304 tables"),
+        *import_rows("one", "One table"),
+        ("import-cp", "A table's file of 358 MiB, written in pieces of 128 KiB and synced", "s"),
     ),
     table(
         "failover", WITH_EXT4, [],

@@ -88,7 +88,8 @@ git switch -qc feature && ask app:secret shop 'update far set n = 0' && git swit
 ok "other files stay in a tablespace's directory" \
     test -e "$root/var/lib/postgresql/space/other-file"
 outputs 'each branch has its own tablespace' 5 ask app:secret shop 'table far'
-says 'CREATE DATABASE later' "pagefs' commands work with that superuser" inside pagefs dev log --since -1h
+says 'CREATE DATABASE later' "pagefs' commands work with that superuser" \
+    inside pagefs dev log --since -1h
 ok '... also dev diff' inside pagefs dev diff
 ok '... and rehearse' inside pagefs rehearse -- psql -Xc 'create table rehearsed ()'
 
@@ -174,7 +175,8 @@ new_service POSTGRES_PASSWORD=secret POSTGRES_HOST_AUTH_METHOD=md5 \
 echo 'create table listed ()' >"$scripts/1.sql" && chmod 750 "$scripts"
 fails 1 "can't list /docker-entrypoint-initdb.d" "a folder that can't be listed ends it" up
 chmod 755 "$scripts"
-ok '... and the next start runs its scripts' eval 'up && ask postgres:secret postgres "table listed"'
+up
+ok '... and the next start runs its scripts' ask postgres:secret postgres 'table listed'
 # The type of the server's first message: 5 is AuthenticationMD5Password.
 first_request() {
     python3 -c 'import socket

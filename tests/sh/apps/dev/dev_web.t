@@ -20,6 +20,7 @@ query() { call dev.query "$(jq -n --arg sql "$1" --arg time "${2-}" '{$sql, $tim
 
 dev init shop.dump --database shop >/dev/null 2>&1 && url=$(dev up) || bail 'no project'
 git switch -qc fix/login
+at "$url" 'create database gone' && at "$url" 'drop database gone'
 at "$url" "create table \"<b>notes\" as select '<i>hello' as text, null::int as n"
 sleep 1.1 # the page takes whole seconds
 before=$(TZ=Asia/Tokyo date +%FT%T)
@@ -50,7 +51,7 @@ page holds '#project-url' "$url"
 page see '#tables' '"<b>notes".orders'
 page see '#log' 'Transactions in fix/login'
 page see '#transactions' ' 1 deleted in [^ ]* pagefs undo --branch .fix%2Flogin. [0-9]+ --apply'
-page see '#transactions' 'DROP DATABASE postgres pagefs pg recover [^ ]* --database postgres'
+page see '#transactions' 'DROP DATABASE gone pagefs pg recover [^ ]* --database gone'
 page press '#tables button'
 page see '#outcome' '^0 rows'
 page type '[name=moment]' "$before"

@@ -84,6 +84,9 @@ mkdir "$T/parts" && dump --section=pre-data >"$T/parts/9-schema.sql" &&
     dump --section=data --section=post-data | gzip >"$T/parts/10-data.sql.gz" || bail 'no parts'
 ok 'a directory of numbered scripts' import "$T/parts"
 arrived postgres
+ok 'a script, a placeholder and an archive' import "$T/parts/9-schema.sql" <(echo '-- later') \
+    <(dump -Fc --section=data --section=post-data)
+arrived postgres
 ok 'two archives and a script, which goes on in their database' \
     import <(dump -Fc --section=pre-data) <(dump -Fc --section=data) \
     <(echo '\set unused 1' && dump --section=post-data)
@@ -98,6 +101,9 @@ fails 1 'cut short' '... also without comments' \
     import <(sed -E '/^(--|\\.*restrict)/d; /^COPY public/q' "$T/plain")
 fails 1 'short.sql: it is cut short' '... also in a second file' import "$T/parts/9-schema.sql" \
     "$(dump -a | sed '/^COPY public/q' >"$T/short.sql" && echo "$T/short.sql")"
+fails 1 'schema first' 'data before its schema' import <(dump -a) "$T/parts/9-schema.sql"
+fails 1 'name the volume after' 'a forgotten volume' pagefs import "$T"/parts/{9,10}-*
+fails 1 'no dump or script.*typo' 'a missing file' import "$T/plain" "$T/typo"
 touch "$T/parts/drop.sql"
 fails 1 'give no order.*drop.sql' 'a directory whose scripts have no order' import "$T/parts"
 fails 1 'cut short' 'gzip without its checksum' import <(gzip <"$T/plain" | head -c-4)

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# sanitizers: address thread
+# sanitizers: yes
 # A large dump is loaded outside the volume, by several sessions and without WAL, and gives what
 # psql makes of it. The load keeps to the volume's disk and to its share of the space.
 . "$(dirname "$0")/../../lib.sh"
@@ -110,13 +110,34 @@ outputs '... keeps the rows that a table has already' '501|1000' \
 outputs '... and numbers rows as psql would' t ask 'select bool_and(id = n) from numbered'
 stop
 
+! pg_since 14 || {
+    cat >"$T/generated.sql" <<SQL
+-- PostgreSQL database dump
+CREATE TABLE known (n int, pad text);
+CREATE FUNCTION known_rows(int) RETURNS bigint IMMUTABLE LANGUAGE plpgsql
+    AS 'begin return (select count(*) from public.known); end';
+CREATE TABLE counted (n int, seen bigint GENERATED ALWAYS AS (known_rows(n)) STORED);
+COPY known FROM stdin;
+$(rows 1 5000)
+\\.
+COPY counted (n) FROM stdin;
+0
+\\.
+CREATE STATISTICS faulty ON (1 / n) FROM counted;
+-- PostgreSQL database dump complete
+SQL
+    fails 0 'ANALYZE has failed.*division' 'a failing statistic' import "$T/generated.sql"
+    outputs 'a generated column sees the tables before it' 5000 \
+        pagefs psql main -XAtq -d postgres -c 'select seen from counted'
+}
+
 # ---- where the load is ---------------------------------------------------------------------------
 
 killed_import() { PAGEFS_FAILPOINT=dump-loaded-outside import "$T/custom" 2>/dev/null; }
 killed_import
 outputs 'a killed import has loaded beside the volume' "$disk" loads
-outputs '... and the earlier import stays' 501 \
-    pagefs psql main -XAtq -d postgres -c 'select count(*) from seeded'
+outputs '... and the earlier import stays' 5000 \
+    pagefs psql main -XAtq -d postgres -c 'select count(*) from known'
 ok 'the next import' import - <<<'CREATE TABLE t ();'
 outputs '... removes what that has left' '' loads
 
@@ -125,7 +146,7 @@ ok "if Postgres can't get there, it loads on the mount, and not on another disk"
 chmod 755 "$disk"
 
 free_kib=$(df -k --output=avail "$disk" | tail -n1)
-fallocate -l $((free_kib - (2048 + 60) * 1024))K "$disk/other" || bail 'no full disk'
+fallocate -l $((free_kib - (2048 + 120) * 1024))K "$disk/other" || bail 'no full disk'
 fails 0 'starting over on the volume' 'a load that outgrows its share starts over' \
     import "$T/custom"
 outputs '... and gives the space back' '' loads
