@@ -275,6 +275,15 @@ age() {
     cold_umount
 }
 
+# Aging 15 GB uploads more than the store can keep in memory, so few rows change after this state.
+make_past() {
+    local system=aging
+    cold_start
+    quietly pagefs branch create -V "$T/remote" past || die 'no branch'
+    query 'UPDATE accounts SET balance = 1 WHERE id <= 1000'
+    cold_stop
+}
+
 fill_s3backer() {
     local system=s3backer
     s3backer_up --size=$((cold_rows / 4000000 + 1))g
@@ -296,6 +305,7 @@ cold_bucket() {
     for each in "${@:3}"; do
         case $each in
         aged) age ;;
+        past) [[ " $* " = *' aged '* ]] || make_past ;;
         served) restore_and_use ;;
         s3backer) fill_s3backer "$name" ;;
         esac
@@ -315,7 +325,11 @@ case_bucket-cold-limited() {
 }
 case_bucket-cold-large() {
     cold_case=bucket-cold-large cold_rows=100000000 cold_rounds=1 \
-        cold_bucket accounts-large 100 store restored aged past served
+        cold_bucket accounts-large 100 store restored
+}
+case_bucket-cold-large-more() {
+    cold_case=bucket-cold-large-more cold_rows=100000000 cold_rounds=1 \
+        cold_bucket accounts-large 100 past served
 }
 case_bucket-cold-schema() {
     cold_case=bucket-cold-schema cold_rows=1000000 cold_rounds=$rounds \

@@ -61,7 +61,7 @@ long=(history sustained sustained-copies sustained-slow transactions transaction
     pageserver-reads bucket-commits bucket-cold bucket-recovery import remote)
 on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
     volumes-misses alternating append load load-model bucket-cold-limited bucket-cold-schema
-    bucket-cold-large)
+    bucket-cold-large bucket-cold-large-more)
 
 # The systems of a case unless BENCH_SYSTEMS is set. A case that isn't here runs only on pagefs.
 declare -A compared=(

@@ -272,7 +272,8 @@ FIGURES = [
     ),
     cold_table("1.5 GB, on an empty machine", "bucket-cold", *COLD_SYSTEMS),
     cold_table("the same at 100 MB/s a connection", "bucket-cold-limited", *COLD_VOLUMES),
-    cold_table("15 GB, at 100 MB/s", "bucket-cold-large", *COLD_VOLUMES),
+    cold_table("15 GB, at 100 MB/s", "bucket-cold-large", "store", "restored", "download"),
+    cold_table("15 GB, in another run", "bucket-cold-large-more", "past", "served"),
     cold_table("an application, at 100 MB/s", "bucket-cold-schema", "restored"),
     table(
         "the restored backup of 1.5 GB", {"restored": "restored"}, [],
