@@ -18,8 +18,8 @@ PFS_EMBED(pfs_independent_rows_sql, "pg/import/independent_rows.sql");
 
 /* --- jobs ------------------------------------------------------------------------------------- */
 
-/* If the table is empty, begin a transaction in which it counts as new. Returns 1 if the transaction
- * has begun, or 0. */
+/* If the table is empty, begin a transaction in which it counts as new. Returns 1 if the
+ * transaction has begun, or 0. */
 static int begin_as_new(struct pfs_pg_session *session, const char *table)
 {
     struct pfs_path name;
