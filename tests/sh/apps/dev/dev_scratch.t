@@ -257,6 +257,6 @@ ok 'outside a run, too' is_below durable "$data"
 if me "$PGBIN/postgres" -D "$data" -c file_copy_method=clone -C port >/dev/null 2>&1; then
     quietly dev init --set file_copy_method=clone
     ok 'a run copies a template, although the project clones files' \
-        dev run -- psql -Xc 'create database tests template template0 strategy file_copy'
+        dev run -- psql -Xc 'create database copied template template0 strategy file_copy'
 fi
 done_testing
