@@ -150,7 +150,7 @@ static uint64_t memory_limit(const char *root, const char *process)
         char *last = strrchr(dir.s + top_len, '/');
 
         bytes = lower_to(bytes, dir.s, "memory.max");
-        bytes = lower_to(bytes, dir.s, "memory.high"); /* above it, the kernel throttles */
+        bytes = lower_to(bytes, dir.s, "memory.high"); /* systemd's MemoryHigh */
         bytes = lower_to(bytes, dir.s, "memory.limit_in_bytes");
         *(last ? last : dir.s) = '\0';
     }

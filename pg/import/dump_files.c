@@ -1,6 +1,6 @@
 /* Lists the files of an import in the order in which they are loaded. A directory stands for its
- * scripts only if their names are numbered: otherwise the data might come before the schema, and a
- * script that drops everything after both. */
+ * scripts only if each name begins with a number of its own: otherwise the data might come before
+ * the schema, and a script that drops everything after both. */
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 #include "base/array.h"
 #include "pg/import/dump.h"
 
-#define NAMED_MAX 8 /* files in a message */
+#define NAMED_MAX 8 /* the most files that an error message lists */
 
 static int is_script(const struct dirent *entry)
 {
@@ -68,6 +68,16 @@ static int refuse_unordered(const char *dir, struct dirent **entries, int n)
                     dir, list.s, n > NAMED_MAX ? " ..." : "");
 }
 
+/* The entries are sorted. Equal numbers, as in 1.up.sql and 1.down.sql, state no order. */
+static bool has_own_number(struct dirent **entries, int i)
+{
+    const char *name = entries[i]->d_name;
+
+    if (!isdigit((unsigned char)*name))
+        return false;
+    return i == 0 || strtoull(name, NULL, 10) > strtoull(entries[i - 1]->d_name, NULL, 10);
+}
+
 static int add_scripts(struct pfs_dump *d, const char *dir)
 {
     struct dirent **entries = NULL;
@@ -75,7 +85,7 @@ static int add_scripts(struct pfs_dump *d, const char *dir)
     int err = n > 0 ? 0 : pfs_fail_errno(n < 0 ? errno : ENOENT, "the scripts in %s", dir);
 
     for (int i = 0; !err && i < n; i++)
-        if (n > 1 && !isdigit((unsigned char)*entries[i]->d_name))
+        if (n > 1 && !has_own_number(entries, i))
             err = refuse_unordered(dir, entries, n);
         else
             err = add_source(d, pfs_path("%s/%s", dir, entries[i]->d_name).s);

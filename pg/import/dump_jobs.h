@@ -28,7 +28,8 @@ struct pfs_dump_job {
     bool has_rows;
 };
 
-/* Run a job. `worker` is the thread's number, from 0. Unless it fails, it takes all rows. */
+/* Run a job in the thread with the number `worker`, counted from 0. Before it returns 0, this
+ * function must have taken all of the job's rows with pfs_dump_jobs_take_rows(). */
 typedef int pfs_dump_job_fn(void *ctx, unsigned worker, const struct pfs_dump_job *job);
 
 /* The number of threads: one for each CPU, but at least two, since sessions also wait. */

@@ -39,7 +39,7 @@ struct pfs_pg_import {
     /* Unless NULL, called to fill transfer.to instead of copying the original's files. */
     int (*restore)(struct pfs_pg_import *im);
     const char *backup;      /* for `restore`: a dump's file, or a pgBackRest stanza */
-    char *const *more_dumps; /* the files that are loaded after that dump */
+    char *const *more_dumps; /* further dumps, which are loaded after `backup` */
     unsigned n_more_dumps;
     const char *backup_config; /* pgBackRest's configuration file; "": its default */
     /* Fills a new cluster's database instead of pg_dump, while its server runs; or NULL. */

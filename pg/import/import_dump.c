@@ -31,7 +31,7 @@
 #define STOP_S             3600
 #define RELATIONS_PER_LOCK 50 /* of max_locks_per_transaction, so that pg_dump can lock them all */
 #define BULK_BYTES         (1 << 20) /* from this size on, a dump is worth a server of its own */
-#define SORT_PART          8         /* of the memory, for all sessions that build indexes */
+#define SORT_PART          8         /* index builds together sort in 1/8 of the memory */
 #define SORT_MIB_MIN       64
 #define SORT_MIB_MAX       1024
 

@@ -21,6 +21,7 @@
 
 #define PREFIX     "pagefs-load-"
 #define TEMPLATE   PREFIX "XXXXXX"
+#define MARK       "made-by-pagefs-import" /* an empty file in each load directory */
 #define KEPT_BYTES (UINT64_C(2) << 30)
 #define KEPT_PART  10 /* of the disk */
 #define WATCH_MS   100
@@ -69,7 +70,7 @@ static int is_load(const struct dirent *entry)
            strlen(entry->d_name) == strlen(TEMPLATE);
 }
 
-/* A directory that merely has such a name lacks the directory of a transfer, and is left alone. */
+/* Remove the directories of killed loads. A user's directory may have such a name, but no mark. */
 static void remove_abandoned(const char *parent)
 {
     struct dirent **entries = NULL;
@@ -78,7 +79,7 @@ static void remove_abandoned(const char *parent)
     for (int i = 0; i < n; i++) {
         struct pfs_load_directory old = {.path = pfs_path("%s/%s", parent, entries[i]->d_name)};
 
-        if (pfs_exists(old.path.s, PFS_PG_IMPORT_DIR) && (old.fd = lock_own(old.path.s)) >= 0)
+        if (pfs_exists(old.path.s, MARK) && (old.fd = lock_own(old.path.s)) >= 0)
             pfs_load_directory_remove(&old);
         free(entries[i]);
     }
@@ -103,7 +104,8 @@ static bool make_in(const char *parent, uint64_t bytes, struct pfs_load_director
         return false;
     out->fd = lock_own(out->path.s);
     out->share_bytes = spare_bytes(out->fd) / 2;
-    if (out->share_bytes > bytes && fchmod(out->fd, 0711) == 0)
+    if (out->share_bytes > bytes && fchmod(out->fd, 0711) == 0 &&
+        mknodat(out->fd, MARK, S_IFREG | 0600, 0) == 0)
         return true;
     (void)rmdir(out->path.s);
     pfs_close_quietly(out->fd);

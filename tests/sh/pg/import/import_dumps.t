@@ -104,7 +104,9 @@ fails 1 'short.sql: it is cut short' '... also in a second file' import "$T/part
 fails 1 'schema first' 'data before its schema' import <(dump -a) "$T/parts/9-schema.sql"
 fails 1 'name the volume after' 'a forgotten volume' pagefs import "$T"/parts/{9,10}-*
 fails 1 'no dump or script.*typo' 'a missing file' import "$T/plain" "$T/typo"
-touch "$T/parts/drop.sql"
+echo 'DROP TABLE public.orders CASCADE;' >"$T/parts/10-undo.sql"
+fails 1 'give no order.*10-undo' 'two scripts with the same number' import "$T/parts"
+mv "$T/parts/10-undo.sql" "$T/parts/drop.sql"
 fails 1 'give no order.*drop.sql' 'a directory whose scripts have no order' import "$T/parts"
 fails 1 'cut short' 'gzip without its checksum' import <(gzip <"$T/plain" | head -c-4)
 fails 1 'damaged' 'half an archive' import <(head -c2000 "$T/custom")

@@ -138,7 +138,9 @@ killed_import
 outputs 'a killed import has loaded beside the volume' "$disk" loads
 outputs '... and the earlier import stays' 5000 \
     pagefs psql main -XAtq -d postgres -c 'select count(*) from known'
+mkdir -p "$disk/pagefs-load-export/.incomplete"
 ok 'the next import' import - <<<'CREATE TABLE t ();'
+ok '... keeps a directory that only has such a name' rm -r "$disk/pagefs-load-export"
 outputs '... removes what that has left' '' loads
 
 chmod 700 "$disk"
