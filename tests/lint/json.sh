@@ -1,6 +1,7 @@
 #!/bin/bash
 # pagefs(5) names each request, and each field that the code puts into JSON, also those that are
-# rarely there. json_manual.t compares what commands print with their entry.
+# rarely there; a field may instead be a metric in docs/metrics.md.
+# json_manual.t compares what commands print with their entry.
 set -eu
 shopt -s globstar
 cd "$(dirname "$0")/../.."
@@ -42,10 +43,19 @@ from_code() {
 
 # Of the manual all but its sentences.
 from_manual() {
-    grep -E '^(\.It|\.Va|\.Pq|\{)' man/pagefs.5 | grep -oE '[a-z][a-z0-9_.]*'
+    grep -E '^(\.It|\.Va|\.Pq|[{(])' man/pagefs.5 | grep -oE '[a-z][a-z0-9_.]*'
 }
 
-missing=$(awk 'NR == FNR { known[$0]; next } !($2 in known)' <(from_manual) <(from_code))
+# The fields that are metrics, by the prefixes and the rule in pagefs(5).
+from_metrics() {
+    local prefixes
+    prefixes=$(sed -n 's/^\.It .* Ta \(pagefs_.*\)/\1/p' man/pagefs.5 | paste -sd'|')
+    sed -nE "s/^\| ($prefixes)(\w+) .*/\2/p" docs/metrics.md |
+        sed -E 's/_seconds_total$/_ns/; s/_(lsn|total)$//'
+}
+
+missing=$(awk 'NR == FNR { known[$0]; next } !($2 in known)' \
+    <(from_manual && from_metrics) <(from_code))
 if test -n "$missing"; then
     echo "man/pagefs.5 lacks these fields of JSON. Describe them there, or list the file in $0" >&2
     echo "$missing" >&2

@@ -1,6 +1,7 @@
 #!/bin/bash
 # tier: full
 # pagefs(5) documents each field of the JSON that the commands print, in the command's own entry.
+# The fields of a status that are metrics are in docs/metrics.md instead.
 . "$(dirname "$0")/../../lib.sh"
 need_mounts
 need_postgres
@@ -16,7 +17,21 @@ entry() {
         sed 's/^\.\(It \|Pq or \)\?Va //' | tr -s ' ' '\n' | sed 's/?$//' | sort -u
 }
 
-entries() { tr '+' '\n' <<<"$1" | while read -r name; do entry "$name"; done | sort -u; }
+# metric_fields: the fields that are metrics, by the prefixes and the rule in pagefs(5).
+metric_fields() {
+    local prefixes
+    prefixes=$(sed -n 's/^\.It .* Ta \(pagefs_.*\)/\1/p' "$manual" | paste -sd'|')
+    sed -nE "s/^\| ($prefixes)(\w+) .*/\2/p" "$top/docs/metrics.md" |
+        sed -E 's/_seconds_total$/_ns/; s/_(lsn|total)$//'
+    entry 'Fields that are metrics'
+}
+
+entries() {
+    tr '+' '\n' <<<"$1" | while read -r name; do
+        entry "$name"
+        test "$name" != Status || metric_fields
+    done | sort -u
+}
 
 # fields: the names of fields in the JSON on standard input. LSNs are there as numbers, too.
 fields() {

@@ -1,5 +1,5 @@
-/* Metrics: every number that `status --json` says has a row, the manual says the same as the row,
- * and Prometheus could have it. */
+/* Metrics: every number that `status --json` says has a row, docs/metrics.md or the manual says the
+ * same as the row, and Prometheus could have it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +20,32 @@
 #include "fs/volume/volume_settings.h"
 #include "tests/lib/golden.h"
 
-#define MANUAL "man/pagefs.5"
+#define MANUAL   "man/pagefs.5"
+#define METRICS  "docs/metrics.md"
+#define PAGE_MAX (1 << 20)
+
+static char *read_page(const char *path)
+{
+    char *page = calloc(1, PAGE_MAX);
+    FILE *f = fopen(path, "re");
+
+    assert_non_null(page);
+    assert_non_null(f);
+    assert_true(fread(page, 1, PAGE_MAX - 1, f) > 0);
+    fclose(f);
+    return page;
+}
+
+__attribute__((format(printf, 2, 3))) static bool has(const char *page, const char *format, ...)
+{
+    char text[1024];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    return strstr(page, text) != NULL;
+}
 
 /* The list that the manual has of a table. */
 static char *manual_list(const struct pfs_metric *m)
@@ -40,17 +65,10 @@ static char *manual_list(const struct pfs_metric *m)
 
 static void test_metrics__the_manual_has_the_tables(void **state)
 {
-    static const struct pfs_metric *const tables[] = {
-        pfs_store_metrics,   pfs_tree_metrics,       pfs_scratch_metrics,    pfs_home_metrics,
-        pfs_volume_settings, pfs_ingest_metrics,     pfs_pageserver_metrics, pfs_stage_metrics,
-        pfs_serving_metrics, pfs_disk_pages_metrics, pfs_redo_metrics};
-    static char page[1 << 20];
-    FILE *f = fopen(MANUAL, "re");
+    static const struct pfs_metric *const tables[] = {pfs_volume_settings, pfs_stage_metrics};
+    char *page = read_page(MANUAL);
 
     (void)state;
-    assert_non_null(f);
-    page[fread(page, 1, sizeof(page) - 1, f)] = 0;
-    fclose(f);
     for (unsigned i = 0; i < sizeof(tables) / sizeof(*tables); i++) {
         char *list = manual_list(tables[i]);
 
@@ -60,6 +78,60 @@ static void test_metrics__the_manual_has_the_tables(void **state)
         }
         free(list);
     }
+    free(page);
+}
+
+/* Whether docs/metrics.md has a row's text, under the name that follows from the manual's rule. */
+static bool is_metric(const char *metrics, const char *prefix, const struct pfs_metric *m)
+{
+    const bool is_counter = m->kind == PFS_COUNTER;
+    int len = (int)strlen(m->name);
+    const char *unit = "";
+
+    if (m->unit == PFS_UNIT_LSN) {
+        unit = "_lsn";
+    } else if (m->unit == PFS_UNIT_NS) {
+        len -= (int)strlen("_ns");
+        unit = "_seconds";
+    } else if (m->unit == PFS_UNIT_BYTES && !strstr(m->name, "bytes")) {
+        unit = "_bytes";
+    }
+    return has(metrics, "| %s%.*s%s%s | %s | %s |\n", prefix, len, m->name, unit,
+               is_counter ? "_total" : "", is_counter ? "counter" : "gauge", m->help);
+}
+
+static void test_metrics__each_field_is_a_metric_or_in_the_manual(void **state)
+{
+    static const struct {
+        const char *object, *prefix;
+        const struct pfs_metric *rows;
+    } tables[] = {
+        {"store", "pagefs_branch_", pfs_store_metrics},
+        {"tree", "pagefs_tree_", pfs_tree_metrics},
+        {"redo", "pagefs_redo_", pfs_redo_metrics},
+        {"scratch", "pagefs_scratch_", pfs_scratch_metrics},
+        {"home", "pagefs_home_", pfs_home_metrics},
+        {"pageservers", "pagefs_client_", pfs_pageserver_metrics},
+        {"disk_cache", "pagefs_disk_cache_", pfs_disk_pages_metrics},
+        {"followed", "pagefs_ingest_", pfs_ingest_metrics},
+        {"pageserver", "pagefs_pageserver_", pfs_serving_metrics},
+    };
+    char *manual = read_page(MANUAL), *metrics = read_page(METRICS);
+
+    (void)state;
+    for (unsigned i = 0; i < sizeof(tables) / sizeof(*tables); i++) {
+        const char *object = tables[i].object, *prefix = tables[i].prefix;
+
+        if (!has(manual, " Va %s Ta %s\n", object, prefix))
+            fail_msg("%s must say that %s has the metrics %s", MANUAL, object, prefix);
+        for (const struct pfs_metric *m = tables[i].rows; m->name; m++)
+            if (!is_metric(metrics, prefix, m) && !has(manual, ".It Va %s\n%s\n", m->name, m->help))
+                fail_msg("%s.%s must be in %s (see monitoring.t) or, if it has no metric, in %s, "
+                         "with the text \"%s\"",
+                         object, m->name, METRICS, MANUAL, m->help);
+    }
+    free(metrics);
+    free(manual);
 }
 
 static void test_metrics__each_field_of_a_store_has_a_row(void **state)
@@ -133,6 +205,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_metrics__the_manual_has_the_tables),
+        cmocka_unit_test(test_metrics__each_field_is_a_metric_or_in_the_manual),
         cmocka_unit_test(test_metrics__each_field_of_a_store_has_a_row),
         cmocka_unit_test(test_metrics__json_keeps_what_it_had),
         cmocka_unit_test(test_metrics__prometheus_has_names_with_units),
