@@ -35,6 +35,7 @@ struct pfs_diff_file {
     uint64_t size_a, size_b; /* bytes; 0 if it doesn't exist there */
     /* Number of pages written or cut off, up to the end of the longer file. */
     uint64_t pages;
+    bool only_time;            /* nothing differs but the time of the last change */
     bool again;                /* another name of a file that was already reported */
     struct pfs_diff_run *runs; /* the ranges of pages that were written */
     size_t n_runs;

@@ -78,6 +78,11 @@ static uint64_t count_pages(const struct diff *d, const struct diff_node *node)
 
 /* --- reporting -------------------------------------------------------------------------------- */
 
+static bool owner_differs(const struct diff_state *a, const struct diff_state *b)
+{
+    return a->mode != b->mode || a->uid != b->uid || a->gid != b->gid;
+}
+
 /* Report a node under one of its names: that in a, in b, or, if it was renamed, both. */
 static int add_line(struct report *r, const struct diff_node *node, enum pfs_diff_kind kind,
                     const struct diff_name *a, const struct diff_name *b)
@@ -107,6 +112,7 @@ static int add_line(struct report *r, const struct diff_node *node, enum pfs_dif
                                .again = again,
                                .runs = r->d->runs + node->first_run,
                                .n_runs = s[1]->there ? node->n_runs : 0}};
+    one->f.only_time = kind == PFS_DIFF_META && !owner_differs(s[0], s[1]) && !node->xattrs;
     one->f.cut_offset =
         pfs_min64(pfs_min64(one->f.size_a, one->f.size_b), pfs_min64(s[0]->cut, s[1]->cut));
     if (node->ino == PFS_ROOT_INO) {
@@ -151,11 +157,6 @@ static bool is_among(const struct diff *d, const struct diff_name *name,
         return false;
     dir = diff_find(d, name->parent);
     return !dir || !dir->two_files;
-}
-
-static bool owner_differs(const struct diff_state *a, const struct diff_state *b)
-{
-    return a->mode != b->mode || a->uid != b->uid || a->gid != b->gid;
 }
 
 static bool meta_differs(const struct diff_node *node)

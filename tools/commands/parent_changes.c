@@ -89,7 +89,8 @@ static void report_changes(const struct comparison *c, const json_t *files)
     json_array_foreach(files, i, file) {
         const char *path = pfs_json_string(file, "path");
 
-        if (!is_servers_file(clusters, path) && n_files++ == 0)
+        /* The mount stores the time of a write later than its data, so possibly after the fork. */
+        if (!pfs_json_bool(file, "only_time") && !is_servers_file(clusters, path) && n_files++ == 0)
             first = path;
     }
     if (first)

@@ -113,6 +113,8 @@ static int on_file(void *ctx, const struct pfs_diff_file *f)
     pfs_json_set_uint(j, "size_a", f->size_a);
     pfs_json_set_uint(j, "size_b", f->size_b);
     pfs_json_set_uint(j, "pages_changed", f->pages);
+    if (f->only_time)
+        pfs_json_set_bool(j, "only_time", true);
     if (d->want_pages) {
         json_object_set_new(j, "pages", runs_json(f));
         pfs_json_set_uint(j, "cut_offset", f->cut_offset);

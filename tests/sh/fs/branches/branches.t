@@ -291,4 +291,15 @@ PY
 is "$(python3 "$T/meanwhile" "$M" "$V")" '0 True' 'who comes while it is replaced is in one of both'
 umount_vol "$M"
 ok 'the volume is clean' pagefs check "$V"
+
+# The time of the last write is stored only at the unmount, and so after the fork.
+mkvol "$T/late" && mount_vol "$T/late" "$M" || bail 'no mount'
+for text in a b c; do dd conv=notrunc status=none of="$B/main/file" <<<$text && sleep 0.1; done
+mkdir "$B/heir" && umount_vol "$M" && mount_vol "$T/late" "$M" || bail 'no branch'
+chmod 600 "$B/main/file"
+fails 1 'changes to 1 file' "a parent's new mode is an obstacle to a promotion" \
+    pagefs branch promote -V "$T/late" heir
+chmod 644 "$B/main/file"
+ok '... but a time alone is none' pagefs branch promote -V "$T/late" heir
+umount_vol "$M"
 done_testing
