@@ -35,8 +35,10 @@ STEPS = {
     "sanitized": (0.2, 7),
     "postgres": (0.1, 25),
     "uring": (0.01, 3),
-    "plants": (0.14, 10),
+    "plants": (0.14, 25),
 }
+# A test with one of these lines counts as so many average ones. Most `before` lines build something.
+WEIGHTS = {"\n# before: ": 12, "\n# long: yes": 5}
 
 
 @dataclass
@@ -94,11 +96,28 @@ def count_for(step: str, budget: float) -> int:
     return max(1, int(max(budget, LEAST_BUDGET) * share / cost))
 
 
+def weight(test: str) -> int:
+    text = (TOP / test).read_text() if test.endswith(".t") and (TOP / test).exists() else ""
+    return next((count for line, count in WEIGHTS.items() if line in text), 1)
+
+
 def choose(queue: list[str], affected: list[str], count: int) -> tuple[list[str], list[str]]:
-    """The tests for the changes, which get up to half of the count, and the next in the queue."""
-    for_changes = affected[:count // 2]
-    others = [test for test in queue if test not in for_changes]
-    return for_changes, others[:count - len(for_changes)] or queue[-1:]
+    """The tests for the changes, which get up to half of the count, and the next in the queue.
+    The first of those runs however long it is, so that the rotation always advances."""
+    for_changes: list[str] = []
+    in_turn: list[str] = []
+    room = min(count // 2, count - weight(queue[0]))
+    for test in affected:
+        if weight(test) <= room:
+            for_changes.append(test)
+            room -= weight(test)
+    room = count - sum(map(weight, for_changes))
+    for test in (test for test in queue if test not in for_changes):
+        if in_turn and weight(test) > room:
+            break
+        in_turn.append(test)
+        room -= weight(test)
+    return for_changes, in_turn or queue[-1:]
 
 
 def due_plants(plants: list[Plant], waiting: list[str], changed: list[str]) -> list[str]:

@@ -40,6 +40,11 @@ class Turns(unittest.TestCase):
         self.assertEqual(plan.choose([*"aybcx"], [*"yxc"], 4), (["y", "x"], ["a", "b"]))
         self.assertEqual(plan.choose([*"aybcx"], [], 4), ([], [*"aybc"]))
 
+    def test_a_long_test_takes_the_place_of_several(self):
+        long = "tests/sh/product/docs/guides.t"
+        self.assertEqual(plan.choose(["a", long, "b"], [long, "b"], 8), (["b"], ["a"]))
+        self.assertEqual(plan.choose([long, "a", "b"], ["b"], 8), ([], [long]))
+
     def test_sanitizers_alternate_and_each_postgres_gets_its_turn(self):
         rotation, used = Rotation("a"), []
         for _ in SUITES:
