@@ -212,15 +212,17 @@ $(NAMES:%=$(BIN)/%): $(BIN)/pagefs
 include tests/tests.mk
 
 # ---- to see it -----------------------------------------------------------------------------------
-.PHONY: quickstart quickstart-stop bench
+.PHONY: quickstart quickstart-stop bench manual
 
 quickstart: ## Postgres on pagefs, killed and brought back, and its past, in two minutes (as root)
-	@$(MAKE) --no-print-directory install-packages PACKAGES='$(QUICKSTART_PACKAGES)'
-	@$(MAKE) --no-print-directory all
+	@MAKE='$(MAKE)' tools/quickstart-build.sh $(BUILD) $(QUICKSTART_PACKAGES)
 	@PAGEFS_BIN='$(abspath $(BIN))' tools/quickstart.sh start
 
 quickstart-stop: ## stop what quickstart left running, and remove it
 	@PAGEFS_BIN='$(abspath $(BIN))' tools/quickstart.sh stop
+
+manual: all ## renew the lists of options in the manual pages, from the programs' --help
+	PAGEFS_BIN='$(BIN)' tools/manual-options.py $(MAN)
 
 bench: ## measure what docs/figures.md shows, in about an hour (as root; BENCH_ONLY=name: one case)
 	@$(MAKE) --no-print-directory install-packages PACKAGES='$(BENCH_PACKAGES)'

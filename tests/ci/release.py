@@ -59,7 +59,7 @@ def list_parts() -> list[Part]:
                may_skip="Postgres( |$)") for name in (majors[0], majors[-1])),
         Part("asan", run_left("SAN=address,undefined CFLAGS='-O1 -g1' WERROR="), quick_with_asan),
         Part("debian-12", "make check-debian DEBIAN_SUITES=bookworm",
-             files=f"Makefile tools/quickstart.sh {installers}"),
+             files=f"Makefile tools/quickstart*.sh {installers}"),
         Part("packages", "make deb && make install-packages PACKAGES=rpm && "
                          "make rpm RPMBUILD_FLAGS=--nodeps", files="Makefile packaging/*"),
         Part("debian-13", "make check-debian DEBIAN_SUITES=trixie", only_if_changed=True,
