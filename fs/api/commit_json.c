@@ -256,6 +256,10 @@ void pfs_json_set_commit(json_t *j, const struct pfs_pg_commit *c)
     pfs_json_set_bool(j, "partial", c->is_partial);
     pfs_json_set_bool(j, "unreadable", c->is_unreadable);
     json_object_set_new(j, "skipped", pfs_json_skipped(&c->skipped));
+    if (c->undone.first_xid) {
+        pfs_json_set_uint(j, "undoes", c->undone.first_xid);
+        pfs_json_set_bool(j, "undoes_more", c->undone.has_more);
+    }
     pfs_json_set_bool(j, "catalogs", c->changes_catalogs);
     json_object_set_new(j, "tables", tables);
     json_object_set_new(j, "ddl", ddl);

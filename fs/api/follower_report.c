@@ -128,7 +128,8 @@ json_t *pfs_follow_status(struct pfs_node *node)
         pfs_problem_clear(node->problems, PFS_PROBLEM_FOLLOWER, node);
     if (!r.exists)
         return NULL;
-    j = json_pack("{s:s, s:s, s:b}", "kind", r.kind, "source", r.source, "following", !*problem.s);
+    j = json_pack("{s:s, s:s, s:s, s:b}", "kind", r.kind, "source", r.source, "branch", r.branch,
+                  "following", !*problem.s);
     pfs_json_set_uint(j, "gaps", r.n_gaps);
     pfs_json_set_text(j, "gaps_text", *r.gaps ? r.gaps : NULL);
     if (r.fresh_ns > PFS_NS_PER_S) {

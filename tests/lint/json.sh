@@ -12,7 +12,7 @@ stored=(apps/gateway/{token,database/database_record}.c apps/upgrade/upgrade_int
     fs/repair/scrub_directory.c fs/volume/{catalog/catalog_json,volume_dir}.c)
 between_programs=(apps/csi/*.c apps/undo/{script_write,undo,undo_model,undo_source}.c
     fs/serve/answers.c objstore/auth/auth_google.c pg/instance/branch_restart.c
-    tools/web/web_project.c)
+    tools/web/web_{operations,project,query}.c)
 metrics_and_schemas=(apps/gateway/{database/database_table,openapi}.c)
 mapfile -t sources < <(printf '%s\n' \
     {apps,base,consensus,fs,migrate,net,objstore,pg,tools,wal}/**/*.c |

@@ -15,5 +15,24 @@ page() {
         { end_browser; bail 'the page does something else'; }
 }
 narrow() { # NAME
-    page width 360 && page fits && page shot "$shots/web-narrow-$1.png" && page width 1280
+    local width
+    for width in 360 960; do
+        page width $width && page shot "$shots/web-$width-$1.png" && page fits
+    done
+    page width 1280
+}
+
+# web_page OPTION...: starts pagefs web, and opens its page. Sets web to the process.
+web_page() {
+    spawn pagefs web --listen "127.0.0.1:$(free_port)" "$@"
+    web=$!
+    wait_for 30 grep -q '^http' "$T/spawn.$web.log" || bail 'no server'
+    page open "$(grep '^http' "$T/spawn.$web.log")"
+}
+# ask SQL: runs a query in the page's box.
+ask() { page type '[name=sql]' "$1" && page press '#run'; }
+# copy_command XID BUTTON: sets copied to what the keyboard copies left of the row's first button.
+copy_command() {
+    page focus "$1" "$2" && page key SHIFT+TAB && page copy "$T/copied"
+    copied=$(<"$T/copied")
 }

@@ -5,15 +5,22 @@ Reads a step from each line, its words separated by tabs, and answers "ok" or wh
 
     open URL | click ROW BUTTON | type SELECTOR TEXT | press SELECTOR | see SELECTOR REGEX
     holds SELECTOR VALUE | count SELECTOR N | shot FILE | width PIXELS | fits | quiet
+    keys SELECTOR TEXT | key NAME | focus ROW BUTTON | focused REGEX | copy FILE
+
+`type` sets a value, while `keys` types as a keyboard does. `key` presses a key such as TAB or
+CONTROL+ENTER. `focused` matches the focused element's "ROW TEXT", or else its id. `copy` writes
+what Ctrl-C would copy into a file.
 """
 
 import re
 import sys
 import time
+from pathlib import Path
 
 from selenium import webdriver
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.chrome.service import Service
+from selenium.webdriver.common.keys import Keys
 
 # The page redraws its rows, which on a busy machine happens between any two calls of the driver.
 CLICK = """
@@ -22,8 +29,14 @@ button.scrollIntoView({block: "center"});
 const box = button.getBoundingClientRect();
 const top = document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2);
 if (button.disabled || !button.contains(top)) return false;
-button.click();
+button.focus();
+if (arguments[1]) button.click();
 return true;
+"""
+
+FOCUSED = """
+const focused = document.activeElement, row = focused.closest("tr");
+return row ? `${row.cells[0].textContent} ${focused.textContent}` : focused.id || focused.tagName;
 """
 
 # What reaches beyond the window, or has to be scrolled sideways. Preformatted text may.
@@ -43,8 +56,18 @@ def step(verb, a="", b=""):
     if verb == "open":
         browser.get("about:blank")
         browser.get(a)
-    elif verb == "click":
-        assert browser.execute_script(CLICK, f"//tr[td[1]='{a}']//button[.='{b}']"), "not usable"
+    elif verb in ("click", "focus"):
+        path = f"//tr[td[1]='{a}']//button[.='{b}']"
+        assert browser.execute_script(CLICK, path, verb == "click"), "not usable"
+    elif verb == "focused":
+        focused = browser.execute_script(FOCUSED)
+        assert re.search(a, focused), focused
+    elif verb == "keys":
+        find(a).send_keys(b)
+    elif verb == "key":
+        browser.switch_to.active_element.send_keys(*(getattr(Keys, key) for key in a.split("+")))
+    elif verb == "copy":
+        Path(a).write_text(browser.execute_script("return `${getSelection()}`"))
     elif verb == "type":
         browser.execute_script(
             "arguments[0].value = arguments[1]; arguments[0].dispatchEvent(new Event('input'))",
@@ -56,7 +79,7 @@ def step(verb, a="", b=""):
     elif verb == "see":
         assert re.search(b, find(a).text, re.S), find(a).text
     elif verb == "holds":
-        assert find(a).get_property("value") == b, "it holds another value"
+        assert find(a).get_property("value") == b, find(a).get_property("value")
     elif verb == "count":
         n = len(browser.find_elements("css selector", a))
         assert n == int(b), n

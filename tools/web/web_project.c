@@ -8,11 +8,7 @@
 #include "base/cancel.h"
 #include "base/json.h"
 #include "pg/history/side.h"
-#include "pg/sql/sql_bulk.h"
-
-#define ROWS_MAX        1000
-#define VALUE_MAX_BYTES 2000
-#define TOTAL_MAX_BYTES (1 << 20)
+#include "tools/web/web_query.h"
 
 /* --- the database ----------------------------------------------------------------------------- */
 
@@ -47,63 +43,6 @@ static int answer_url(struct dev_call *c, json_t *answer)
 
 /* --- queries ---------------------------------------------------------------------------------- */
 
-/* A long value is cut between two characters. */
-static json_t *encode_value(const char *value)
-{
-    int len = VALUE_MAX_BYTES;
-
-    if (!value)
-        return json_null();
-    if (strlen(value) <= VALUE_MAX_BYTES)
-        return pfs_json_text(value);
-    while (len > 0 && (value[len] & 0xC0) == 0x80)
-        len--;
-    return pfs_json_text(pfs_path("%.*s…", len, value).s);
-}
-
-/* Adds its size to *bytes. */
-static json_t *encode_row(const struct pfs_pg_session *s, size_t *bytes)
-{
-    json_t *row = json_array();
-
-    for (int i = 0; i < pfs_pg_sql_columns(s); i++) {
-        json_t *value = encode_value(pfs_pg_sql_nullable(s, 0, i));
-
-        *bytes += json_string_length(value) + 1;
-        json_array_append_new(row, value);
-    }
-    return row;
-}
-
-/* The user's text is a single statement, so it can't end this transaction and go on. After the
- * first query, Postgres doesn't let a transaction become writable. It is never committed. */
-static int run_query(struct pfs_pg_session *s, const char *sql, json_t *answer)
-{
-    json_t *columns = json_array(), *rows = json_array();
-    size_t bytes = 0;
-    int err =
-        pfs_pg_sql_run(s, "begin read only; set local statement_timeout = '30s'; select", 0, NULL);
-
-    json_object_set_new(answer, "columns", columns);
-    json_object_set_new(answer, "rows", rows);
-    if (!err)
-        err = pfs_pg_sql_stream_single(s, sql);
-    if (!err)
-        err = pfs_pg_sql_next(s);
-    for (int i = 0; err >= 0 && i < pfs_pg_sql_columns(s); i++)
-        json_array_append_new(columns, pfs_json_text(pfs_pg_sql_column_name(s, i)));
-    while (err == 1 && json_array_size(rows) < ROWS_MAX && bytes < TOTAL_MAX_BYTES) {
-        json_array_append_new(rows, encode_row(s, &bytes));
-        err = pfs_pg_sql_next(s);
-    }
-    if (err < 0)
-        return err;
-    pfs_json_set_bool(answer, "more", err == 1);
-    if (json_array_size(columns) == 0 || !*pfs_pg_sql_column_name(s, 0)) /* as with COPY */
-        return pfs_fail(PFS_EINVAL, "this isn't a query: use `pagefs dev psql` for it");
-    return 0;
-}
-
 struct query {
     const char *sql, *database;
     json_t *answer;
@@ -117,7 +56,7 @@ static int query_at(const struct query *q, const struct dev_database *db,
                                  *q->database ? q->database : db->database.s, &s);
 
     if (!err)
-        err = run_query(s, q->sql, q->answer);
+        err = web_query_run(s, q->sql, q->answer);
     pfs_pg_sql_close(&s);
     return err;
 }

@@ -92,6 +92,9 @@ static void put_changes(FILE *out, const json_t *t, bool script)
         fprintf(out, " and %zu more", left_out);
     if (n == 0)
         fputs(pfs_json_bool(t, "catalogs") ? "(only catalogs)" : "-", out);
+    if (pfs_json_uint(t, "undoes"))
+        fprintf(out, " (the undo of %" PRIu64 "%s)", pfs_json_uint(t, "undoes"),
+                pfs_json_bool(t, "undoes_more") ? " and others" : "");
     if (pfs_json_bool(t, "unreadable"))
         fputs(" (and DDL that isn't known: the catalogs can't be read)", out);
     if (json_array_size(skipped) && !*pfs_json_string(json_array_get(skipped, 0), "table")) {

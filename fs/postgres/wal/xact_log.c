@@ -29,6 +29,7 @@ struct log {
     uint64_t too_old_xid;          /* the walk must begin before this transaction; or 0 */
     struct pfs_pg_skipped skipped; /* a follower applies one transaction at a time: this one */
     uint32_t skipping_xid;
+    struct pfs_pg_undo_marks undos;
     bool needs_older_names;
     pfs_pg_commit_cb *cb;
     void *ctx;
@@ -128,6 +129,7 @@ static void forget(struct log *l, const struct pfs_pg_xact *xact)
 {
     struct pfs_pg_file_tally f;
 
+    pfs_pg_undo_marks_take(&l->undos, xact->xid);
     for (size_t i = 0; i <= xact->n_subxids; i++)
         while (pfs_pg_tally_take(&l->tally,
                                  i < xact->n_subxids ? pfs_pg_xact_subxid(xact, i) : xact->xid, &f))
@@ -147,6 +149,7 @@ static int see_commit(struct log *l, const struct pfs_pg_record *record,
                                 .source_lsn = l->range->mark.is_logical ? xact->origin_lsn : 0,
                                 .tables = c->tables,
                                 .ddl = c->ddl,
+                                .undone = pfs_pg_undo_marks_take(&l->undos, xact->xid),
                                 .names = l->names};
     if (xact->xid == l->skipping_xid)
         c->skipped = l->skipped;
@@ -197,6 +200,8 @@ static int see_record(void *ctx, const struct pfs_pg_record *record)
         if (!err && (change.creates ||
                      pfs_pg_names_watches(l->names, change.file.database, change.file.number)))
             err = pfs_pg_names_apply(l->names, record);
+        if (!err && !change.file.database && change.rows.inserted)
+            err = pfs_pg_undo_marks_add(&l->undos, record, l->range->wal.last.control.block_bytes);
         return err ? err : pfs_pg_tally_add(&l->tally, record->xid, &change);
     }
     err = pfs_pg_xact_decode(record, l->range->wal.last.control.layout, &xact);
@@ -260,6 +265,7 @@ int pfs_pg_xact_log(struct pfs_pg_wal_range *range, const struct pfs_pg_log_span
         l.newest_xid = l.start.next_xid;
         l.too_old_xid = 0;
         l.skipping_xid = 0;
+        l.undos.n = 0;
         l.needs_older_names = false;
         err = pfs_pg_wal_range_walk(range, l.start.redo, span->until, see_record, &l);
         pfs_pg_tally_release(&l.tally);
@@ -277,5 +283,6 @@ int pfs_pg_xact_log(struct pfs_pg_wal_range *range, const struct pfs_pg_log_span
     free(l.commit.tables);
     free(l.commit.ddl);
     free(l.skipped.tables);
+    free(l.undos.open);
     return l.result ? l.result : err == ENDED ? 0 : err;
 }

@@ -6,6 +6,7 @@
 #include "fs/postgres/skipped_changes.h"
 #include "fs/postgres/wal/pg_heap_record.h"
 #include "fs/postgres/wal/pg_xact_record.h"
+#include "fs/postgres/wal/undo_marks.h"
 #include "fs/postgres/wal/wal_range.h"
 
 /* Selects the commits to list, which are consecutive in the WAL. As for points, a time bound lies
@@ -39,6 +40,7 @@ struct pfs_pg_commit {
     struct pfs_pg_table_rows *tables; /* users' tables in which it changed rows, by oid */
     struct pfs_pg_ddl *ddl;
     struct pfs_pg_skipped skipped;    /* changes that a logical follower didn't apply */
+    struct pfs_pg_undone undone;      /* what it takes back, if it is an undo */
     const struct pfs_pg_names *names; /* the names just after this commit; or NULL */
 };
 

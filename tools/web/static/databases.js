@@ -1,6 +1,7 @@
 // A gateway's databases: their servers, URLs and expiry.
 
-import {$, askFor, button, call, cell, date, html, labeled, may, readable, report, send} from './common.js';
+import {$, askFor, button, call, cell, date, drawRows, html, labeled, may, readable, report, row, send, show}
+  from './common.js';
 
 let list = {databases: []};
 export const isDatabase = (branch) => list.databases.some((d) => d.branch === branch);
@@ -18,7 +19,8 @@ function showUrl({name, url}) {
   $('#url h2').textContent = `URL of ${name}`;
   $('#url input').value = url;
   $('#url').onclose = () => $('#url input').value = '';
-  $('#url').showModal();
+  $('#change').close();
+  show($('#url'));
   $('#url input').select();
 }
 
@@ -57,17 +59,17 @@ async function showDiff({name}) {
   const mine = comparing = send('db.diff', {name}), colors = {'+': 's2', '-': 'bad', '@': 's0'};
   $('#diff h2').textContent = `Schema changes in ${name}`;
   $('#diff pre').textContent = 'Comparing…';
-  $('#diff').showModal();
+  show($('#diff'));
   const text = await mine.then((answer) => answer.text || 'None.', (error) => error.message);
   if (mine === comparing) {
     $('#diff pre').replaceChildren(...text.split('\n').map((line) => html('div', {class: colors[line[0]] ?? ''}, line)));
   }
 }
 
-function row(d) {
+function databaseRow(d) {
   const runs = d.state === 'running', ready = runs || d.state === 'sleeping', problem = d.error ?? d.warning;
   const notes = [d.masked && 'masked', d.superuser && 'superuser', `by ${d.created_by}`];
-  return html('tr', {}, html('td', {title: d.name}, d.name),
+  return row(d.name, cell('name', d.name),
     html('td', {class: d.error ? 'bad' : runs ? 's2' : 'notes', title: d.error ?? ''}, d.state),
     labeled('clients', cell('number', runs ? `${d.clients}` : '')), labeled('from', cell('', d.from ?? '')),
     labeled('expires', html('td', {title: date(d.expires_ns)}, timeLeft(d.expires_ns))),
@@ -86,17 +88,16 @@ export function drawDatabases() {
   $('#servers').textContent = `${list.servers} of at most ${list.max_servers} servers run`;
   $('#new').hidden = !may('create');
   $('#new').onclick = () => createDatabase('');
-  $('#databases').replaceChildren(
-    ...list.databases.filter((d) => `${d.name} ${d.created_by}`.toLowerCase().includes(filter))
-      .sort((a, b) => a.name.localeCompare(b.name, [], {numeric: true})).map(row));
+  drawRows($('#databases'),
+    list.databases.filter((d) => `${d.name} ${d.created_by}`.toLowerCase().includes(filter))
+      .sort((a, b) => a.name.localeCompare(b.name, [], {numeric: true})).map(databaseRow));
 }
 
 export async function loadDatabases() {
   try {
     list = await call('db.list');
     report('databases', '');
-    // A button that is replaced while it is held down loses the click.
-    if (!$('tbody :active')) drawDatabases();
+    drawDatabases();
   } catch (error) {
     report('databases', error.message);
   }

@@ -50,14 +50,19 @@ page see '#project' '^fix/login.checked out.[0-9.]+ MiB on disk'
 page holds '#project-url' "$url"
 page see '#tables' '"<b>notes".orders'
 page see '#log' 'Transactions in fix/login'
-page see '#transactions' ' 1 deleted in [^ ]* pagefs undo --branch .fix%2Flogin. [0-9]+ --apply'
-page see '#transactions' 'DROP DATABASE gone pagefs pg recover [^ ]* --database gone'
+page see '#transactions' ' 1 deleted in .*DROP DATABASE gone.*CREATE DATABASE gone None'
+page count '#transactions tr' 4 # none of the import's
+page count "#transactions [value^='pagefs undo'][value*='--branch \'fix%2Flogin\' -V /']" 2
+page count '#transactions [value^="pagefs pg recover"][value*=" --database gone -V /"]' 1
 page press '#tables button'
 page see '#outcome' '^0 rows'
 page type '[name=moment]' "$before"
-page press '#query button'
+page press '#run'
 page see '#result' 'text n.<i>hello NULL'
 page shot "$shots/web-project.png"
+page press '#transactions button:nth-child(2)' # Query before
+ask "select current_database(), count(*) from \"<b>notes\""
+page see '#result' 'shop 1$'
 narrow project
 git switch -q main
 page see '#project h2' '^main'

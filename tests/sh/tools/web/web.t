@@ -108,12 +108,12 @@ pg_stop "$B/main/pg"
 page see '#branches' '^main default'
 page click main Log
 page see '#transactions' "^$xid .* 2,001 deleted in public.<b>orders.*CREATE TABLE public.<b>orders"
-page see '#transactions' "^$xid [^|]* pagefs undo --branch main $xid --apply"
-page see main '^Branches.*Transactions in main.*Snapshots.*Requests a second'
+page see main '^Branches.*Transactions in main.*Query.*Snapshots.*Requests a second'
 page count '#transactions tr' 2
 page shot "$shots/web-log.png"
 page press '#transactions button'
-page see '#transaction' "pagefs undo --branch main $xid --apply.*<b>orders.*1999"
+page see '#transaction' '<b>orders.*1999'
+page holds '#transaction input' "pagefs undo $xid --dry-run --branch main -V $T/volume"
 page shot "$shots/web-transaction.png"
 narrow transaction
 page press '#transaction .bar button'
@@ -124,7 +124,7 @@ page press '#go'
 page see '#done' "Created branch before-$xid from main"
 pg_start "$B/before-$xid/pg" 5432 || bail 'no server'
 is "$(sql 5432 'select count(*) from "<b>orders"')" 2001 'a click branches from before a DELETE'
-page see '#branches' "before-$xid port 5432"
+page see '#branches' "before-$xid main port 5432"
 narrow branches
 pg_stop "$B/before-$xid/pg" immediate
 page click "before-$xid" Delete
@@ -134,7 +134,8 @@ page count '#branches tr' 2
 if test "$(id -u)" = 0; then
     gateway_start --volume "shop=$T/volume" || bail 'no gateway'
     page open "$PAGEFS_URL/shop"
-    page type '#login input' "$(pagefs token create ann)"
+    rights=list,connect,start,create,reset,delete,history
+    page type '#login input' "$(pagefs token create ann --rights $rights)"
     page press '#login button'
     page see '#servers' '^0 of'
     page press '#new'
@@ -163,6 +164,7 @@ if test "$(id -u)" = 0; then
     quietly pagefs db delete a/child
     page click 'feature/<b>' Stop
     page see '#databases' sleeping
+    page focused '^feature/<b> Start$'
     is "$(pagefs db list --json | jq .servers)" 0 "the gateway's page stops a server"
     page click 'feature/<b>' Start
     page see '#databases' running
@@ -172,6 +174,12 @@ if test "$(id -u)" = 0; then
     page click 'feature/<b>' Delete
     page press '#go'
     page count '#databases tr' 0
+    page focused '^gateway$'
+    page count '#query:not([hidden]), #no-rows:not([hidden])' 0
+    page click main Log
+    page click "$xid" Details
+    page see '#transaction' "Replace VOLUME by the volume's path.*Show its rows"
+    page press '#transaction .close'
     page quiet
     gateway_stop
     page open "$url"
