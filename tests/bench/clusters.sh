@@ -79,9 +79,10 @@ make_cluster() {
 # settings_of SYSTEM CLUSTER: what is safe on a system other than pagefs, and helps
 settings_of() {
     case $1 in
-    btrfs) printf '%s\n' wal_recycle=off wal_init_zero=off ;; # it never writes in place
-    *) echo min_wal_size=1GB ;;                               # no commit waits for a new file
+    btrfs*) printf '%s\n' wal_recycle=off wal_init_zero=off ;; # it never writes in place
+    *) echo min_wal_size=1GB ;;                                # no commit waits for a new file
     esac
+    test "$1" != btrfs-no-images || echo full_page_writes=off
     echo effective_io_concurrency=32 # these three as on pagefs: they help on any filesystem
     echo wal_writer_delay=10ms
     ! pg_since 18 || echo io_method=sync

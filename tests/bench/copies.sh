@@ -15,6 +15,11 @@ start_apart() {
     pg_start "$cluster" $port "$@" || die "Postgres does not start on $cluster"
 }
 
+remove_whole() {
+    pg_stop "$cluster" immediate && umount_system whole && rm -r "$whole" "$whole.volume" ||
+        die 'the volume stays'
+}
+
 # ---- the size of history -------------------------------------------------------------------------
 
 # The journal is left out: it has a fixed size, and gc has flushed what is in it.
@@ -149,6 +154,19 @@ case_copies() {
     result branch "$(time_branches | quantile 0.5)"
     kill -ALRM "$clients"
     wait "$clients" || die "$(<"$T/spawn.$clients.log")"
-    pg_stop "$cluster" immediate && umount_system whole && rm -r "$whole" "$whole.volume" ||
-        die 'the volume stays'
+    remove_whole
+}
+
+# The same primary, after 1 GiB of WAL without a checkpoint.
+case_copies-large() {
+    local -x PAGEFS_VOLUME=$whole
+    start_apart checkpoint_timeout=1d max_wal_size=100GB
+    query CHECKPOINT
+    while test "$(calc "($(wal_mib) < 1024)")" = 1; do
+        PGOPTIONS='-c synchronous_commit=off' pgbench -n -M prepared -c 4 -t 10000
+    done
+    result copy-large-wal "$(wal_mib)"
+    with_gateway use_copy large
+    system=plain PAGEFS_LAZY_REDO=off with_gateway use_copy large
+    remove_whole
 }

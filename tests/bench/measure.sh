@@ -56,7 +56,7 @@ hang_seconds=${BENCH_HANG:-1800}
 short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
     tuning-writes tuning-reads tuning-workload)
 long=(history sustained sustained-copies sustained-slow transactions transactions-slow
-    sysbench half-load serial sustained-served copies db-create test-suite
+    sysbench half-load serial sustained-served copies copies-large db-create test-suite
     gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
     pageserver-reads bucket-commits bucket-cold bucket-recovery import remote)
 on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
@@ -67,7 +67,7 @@ on_request=(tuning-io-method light-space db-many branches-many volumes-idle volu
 declare -A compared=(
     [tpcb-8]='pagefs ext4 served standbys' [copy]='pagefs ext4 served'
     [cold]='pagefs light ext4 served'
-    [sustained]='pagefs ext4 btrfs' [sustained-served]='served standbys'
+    [sustained]='pagefs ext4 btrfs btrfs-no-images' [sustained-served]='served standbys'
     [tuning-reads]='pagefs served' [half-load]='ext4 pagefs'
 )
 for name in tpcb-1 select latency spill temp index dump throttled history sustained-slow \
@@ -184,7 +184,7 @@ for name in "${short[@]}" "${long[@]}" "${on_request[@]}"; do
     ! chosen "$name" || wanted+=" $(systems_of "$name")"
 done
 for name in pagefs light nouring pagefs-defaults served ext4 awake ext4-defaults standbys \
-    xfs btrfs; do
+    xfs btrfs btrfs-no-images; do
     [[ " $wanted " != *[[:space:]]${name}[[:space:]]* ]] || attempt "set-up of $name" set_up "$name"
 done
 test -n "${root[pagefs]-}" || die 'pagefs does not come up'

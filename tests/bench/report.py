@@ -70,15 +70,17 @@ class Line:
         spread = f" ({min(rounds):.2f} to {max(rounds):.2f})" if len(rounds) > 1 else ""
         return f"{statistics.median(ours) / statistics.median(theirs):.2f}", spread
 
-    def label(self, text, main_run):
+    def label(self, text):
+        return re.sub(r"{(.*?)}", lambda name: self.median(name[1]), text)
+
+    def origin(self, main_run):
         """Call it after the values. A line of another commit, machine or Postgres says so."""
-        text = re.sub(r"{(.*?)}", lambda name: self.median(name[1]), text)
-        if not self.run or self.run._replace(began=main_run.began) == main_run:
-            return text
+        if self.run._replace(began=main_run.began) == main_run:
+            return ""
         origin = [f"commit {self.run.commit}"]
         origin += [f"Postgres {self.run.postgres}"] * (self.run.postgres != main_run.postgres)
         origin += ["another machine"] * (self.run.machine != main_run.machine)
-        return f"{text} ({', '.join(origin)})"
+        return f" ({', '.join(origin)})"
 
 
 def markdown(headings, lines, n_texts):
@@ -89,37 +91,51 @@ def markdown(headings, lines, n_texts):
 
 
 def figures_table(table, measurements, main_run):
-    lines = []
+    """An origin that all lines share stands once, after the title."""
+    lines, origins = [], []
     for row in table.rows:
         line = Line(measurements)
         cells = [line.median(row.name, system) for system in table.columns]
         cells += ["".join(line.ratio(row.name, *pair)) for pair in table.ratios]
         if any(cells):
-            lines.append([line.label(row.text, main_run), row.unit, *cells])
+            lines.append([line.label(row.text), row.unit, *cells])
+            origins.append(line.origin(main_run))
+    shared = origins[0] if len(set(origins)) == 1 else ""
+    for cells, origin in zip(lines, origins):
+        cells[0] += origin.removesuffix(shared)
     ratios = ["ratio"] * len(table.ratios)
     if len(table.ratios) > 1:
         ratios = [f"{table.columns[ours]} / {table.columns[other]}" for ours, other in table.ratios]
-    return markdown([table.title, "unit", *table.columns.values(), *ratios], lines, 2)
+    return markdown([table.title + shared, "unit", *table.columns.values(), *ratios], lines, 2)
 
 
 def headline_tables(measurements):
     """Their rows don't name their runs: docs/figures.md does."""
     def label(text):
-        line = Line(measurements)
-        return re.sub(r"\{([a-z-]+)\}", lambda row: line.median(row[1]), text)
+        return Line(measurements).label(text)
 
-    def ratio(name, system):
-        return Line(measurements).ratio(name, system, "ext4")[0]
+    def ratio(name, system, other="ext4"):
+        return Line(measurements).ratio(name, system, other)[0]
+
+    def named(system):
+        return tables.HEADLINE_SYSTEMS.get(system, system)
+
+    def times(text, name, unit, ours, other):
+        line = Line(measurements)
+        return [text, named(other), *(f"{line.median(name, s)} {unit}" for s in (ours, other))]
 
     copies = [[label(text), *(f"{Line(measurements).median(f'{name}-{what}', system)} s"
                               for what in ("commit", "full"))]
               for (name, system), text in tables.HEADLINE_COPIES.items()]
     suites = [[text, ratio(name, "dev-run")] for name, text in tables.HEADLINE_SUITES.items()]
-    ratios = [[text, ratio(name, "pagefs")] for name, text in tables.HEADLINE_RATIOS.items()]
+    ratios = [[text, named(other), ratio(name, "pagefs", other)]
+              for (name, other), text in tables.HEADLINE_RATIOS.items()]
     return [
         markdown(["a copy of", "first commit", "full speed"], copies, 1),
         markdown(["tests under `pagefs dev run`", "time relative to ext4"], suites, 1),
-        markdown(["workload", "speed relative to ext4"], ratios, 1),
+        markdown(["workload", "compared with", "relative speed"], ratios, 2),
+        *(markdown([title, "compared with", "pagefs", "the other"], [times(*r) for r in rows], 2)
+          for title, rows in tables.HEADLINE_TIMES.items()),
     ]
 
 
@@ -127,8 +143,8 @@ def with_tables(path, new_tables):
     """The page, in which each new table has replaced the one with the same first heading."""
     text = path.read_text("utf-8")
     for new in new_tables:
-        title = new.split(" | ")[0]
-        old = re.search(rf"^{re.escape(title)} \|.*\n(\|.*\n)+", text, re.MULTILINE)
+        title = new.split(" | ")[0].split(" (commit ")[0]
+        old = re.search(rf"^{re.escape(title)}( \(commit [^|]*)? \|.*\n(\|.*\n)+", text, re.MULTILINE)
         if not old:
             sys.exit(f"report.py: {path} has no table that begins with '{title}'")
         text = text.replace(old[0], new)

@@ -9,6 +9,7 @@
 #     BENCH_SYSTEMS=name,name  on these, instead of those that the figures compare
 #         pagefs               a local volume, with the settings of `pagefs pg tune`
 #         ext4, xfs, btrfs     with the settings that are safe there and help
+#         btrfs-no-images      btrfs with full_page_writes=off, as many run it
 #         pagefs-defaults, ext4-defaults    without any option or setting
 #         served               by a pageserver and three safekeepers, behind a network
 #         standbys             ext4 with two synchronous standbys, behind the same network

@@ -228,7 +228,7 @@ sustain() {
 
 # The next case goes on with this volume.
 case_sustained() {
-    [[ $system = @(pagefs|ext4|xfs|btrfs) ]] || return 0
+    [[ $system = @(pagefs|ext4|xfs|btrfs*) ]] || return 0
     if test "$system" = pagefs; then place_large "$T"; else place_large "${root[$system]}"; fi
     start_large
     sustain sustained "$T"

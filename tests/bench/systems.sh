@@ -87,6 +87,7 @@ set_up_awake() {
 awake() { { printf '\0\0\0\0' >&9 && "$@"; } 9>/dev/cpu_dma_latency; }
 set_up_xfs() { set_up_loop xfs mkfs.xfs -q; }
 set_up_btrfs() { set_up_loop btrfs mkfs.btrfs -q; }
+set_up_btrfs-no-images() { set_up_loop btrfs-no-images mkfs.btrfs -q; }
 
 # set_up SYSTEM: if it can be had here
 set_up() {

@@ -97,7 +97,9 @@ FIGURES = [
         *sustained_rows("transactions-slow", "Tuned, on a slow disk"),
     ),
     table(
-        "the same load on btrfs", {"btrfs": "btrfs"}, [("pagefs", "btrfs")],
+        "the same load on btrfs",
+        PAGEFS | {"btrfs": "btrfs", "btrfs-no-images": "btrfs without page images"},
+        [("pagefs", "btrfs"), ("pagefs", "btrfs-no-images")],
         *sustained_rows("sustained", "TPC-B"),
     ),
     table(
@@ -189,6 +191,14 @@ FIGURES = [
         ("copy-rested-scan", "Its first scan", "s"),
         ("copy-rested-later", "1,000 transactions at full speed", "s"),
         ("copy-psql", "`pagefs psql` with one query", "s"),
+    ),
+    table(
+        "a copy with much WAL", {"pagefs": "lazy redo", "plain": "plain recovery"}, [],
+        ("copy-large-commit", "To its first commit, with {copy-large-wal} MiB of WAL to recover", "s"),
+        ("copy-large-full", "To its full speed", "s"),
+        ("copy-large-first", "Its first 1,000 transactions", "s"),
+        ("copy-large-scan", "Its first scan", "s"),
+        ("copy-large-later", "1,000 transactions at full speed", "s"),
     ),
     table(
         "copies of busy servers", PAGEFS, [],
@@ -325,6 +335,8 @@ FIGURES = [
 HEADLINE_COPIES = {
     ("copy-rested", "managed"): "a database that pagefs manages, at rest",
     ("copy-rested", "pagefs"): "a primary with {copy-wal} MiB of WAL since its checkpoint",
+    ("copy-large", "pagefs"): "a primary with {copy-large-wal} MiB",
+    ("copy-large", "plain"): "the same with Postgres' own recovery, for comparison",
     ("copy-follower", "pagefs"): "a follower with {copy-follower-wal} MiB",
     ("copy-sustained", "pagefs"): "a primary whose load keeps both CPUs busy",
 }
@@ -333,13 +345,31 @@ HEADLINE_SUITES = {
     "usual-suite-time": "one migration, and tests that roll back",
     "suite-time": "tests that clone a template and truncate all tables",
 }
-# The README's ratios to ext4.
+# The README's ratios of pagefs to another system, by name and system.
 HEADLINE_RATIOS = {
-    "sustained": "sustained TPC-B, with twice as much data as memory",
-    "sustained-slow": "the same on a slow disk (125 MB/s, 3,000 IOPS, 1 ms a sync)",
-    "transactions": "sustained TPC-B, [tuned for transactions](docs/guides/tuning.md#transactions-or-scans)",
-    "tpcb-8": "a short TPC-B run, with all data in memory",
-    "copy": "COPY",
-    "cold-scan": "a cold scan",
-    "throttled-scan": "a cold scan on the slow disk",
+    ("sustained", "ext4"): "sustained TPC-B, with twice as much data as memory",
+    ("sustained", "btrfs"): "the same",
+    ("sustained", "btrfs-no-images"): "the same",
+    ("sustained-slow", "ext4"): "the same on a slow disk (125 MB/s, 3,000 IOPS, 1 ms a sync)",
+    ("transactions", "ext4"):
+        "sustained TPC-B, [tuned for transactions](docs/guides/tuning.md#transactions-or-scans)",
+    ("tpcb-8", "ext4"): "a short TPC-B run, with all data in memory",
+    ("copy", "ext4"): "COPY",
+    ("cold-scan", "ext4"): "a cold scan",
+    ("throttled-scan", "ext4"): "a cold scan on the slow disk",
 }
+# The README's times, by the title of their table: text, name, unit, our system, and another one.
+HEADLINE_TIMES = {
+    "a bucket that answers after 30 ms": [
+        ("a commit of one client", "bucket-commit-30", "ms", "store", "put"),
+        ("from mounting 1.5 GB on an empty machine to the first query", "bucket-cold-start", "s",
+         "store", "s3backer"),
+        ("a scan of those 1.5 GB there", "bucket-cold-scan", "s", "store", "s3backer"),
+    ],
+    "importing 500 MB": [
+        ("304 tables from an archive", "import-many-custom", "s", "pagefs", "ext4"),
+        ("304 tables from plain SQL", "import-many-plain", "s", "pagefs", "ext4"),
+        ("one table from an archive", "import-one-custom", "s", "pagefs", "ext4"),
+    ],
+}
+HEADLINE_SYSTEMS = {"btrfs-no-images": "btrfs without page images", "put": "a plain PUT"}

@@ -25,9 +25,10 @@ as_root() { paste_block "$1"; }
 as_developer() { paste_block "$1" me env -u PGUSER; }
 
 as_root 1
+like "$out" 'UPDATE 20000.* 99' '... the copy has the state before the mistake'
 as_root 2
-ok '... without a warning about the sample' test "${err/warning/}" = "$err"
-like "$out" 'DELETE 20000.* 20000' "... a copy's changes stay there"
+like "$out" ' 20000' '... the server runs again'
+says file:///srv/bucket '... on the bucket' findmnt -no SOURCE /srv/fs
 
 as_developer 3
 like "$out" 'DELETE 20000' '... a run changes its copy'
