@@ -154,8 +154,10 @@ static int parse(struct command *c, int argc, char **argv)
         {NULL, 'o', "OPTION,...", "mount options; repeatable", .texts = lists, .max = LISTS_MAX},
         {NULL, 't', .text = &type},
         {NULL, 'V', .version = true},
-        {"handover", 0, "DIR", "for pagefs-csi: see mount.pagefs(8)", .text = &c->handover},
-        {"continue", 0, NULL, "likewise", .flag = &c->continues},
+        {"handover", 0, "DIR", "for pagefs-csi: let another supervisor take over through DIR",
+         .text = &c->handover},
+        {"continue", 0, NULL, "replace the supervisor that has that directory",
+         .flag = &c->continues},
         {"can-resume", .text = &format},   /* asked by running mounts */
         {"try-store", .text = &tried_dir}, /* likewise */
         {0},

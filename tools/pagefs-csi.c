@@ -135,7 +135,7 @@ static int parse(struct arguments *a, int argc, char **argv)
          "all (the default), or only controller, node or mounts; or certificates, which keeps "
          "those of the Helm chart",
          .take = take_role, .ctx = &d->roles},
-        {"state-dir", 0, "DIR", "what is kept about mounts (default " STATE_DIR ")",
+        {"state-dir", 0, "DIR", "where the driver records its mounts (default " STATE_DIR ")",
          .text = &d->state_dir},
         {NULL, 'o', "OPTION,...", "for all mounts; see mount.pagefs(8)", .text = &d->mount_options},
         {"inline-from", 0, "PATTERN", "any pod may have an inline volume from such a VOLUME/BRANCH",

@@ -135,7 +135,7 @@ static int run_restore(const struct cmd *cmd, int argc, char **argv)
         FORCE(&force,
               "replace the volume, or a copy of it, if DESTINATION is a store that has one"),
         {"original", 0, NULL,
-         "the original is lost, and this replaces it: it archives and runs jobs",
+         "the original is lost: let the restored server archive WAL and run jobs",
          .flag = &original},
         CMD_IGNORE(&o.send.consent),
         CMD_JSON(&o.json),

@@ -66,9 +66,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "honoured",
          .flag = &quick},
         {"options", 'o', "OPTIONS",
-         "endpoint=URL, region=, account=, profile=, style=path|virtual, ca=FILE, timeout=30s, "
-         "sse=, storage_class=, ... separated by commas: see pagefs-objstore(8), also for "
-         "credentials "
+         "endpoint=URL, region=, account=, profile=, style=path|virtual, ca=FILE, timeout=, sse=, "
+         "storage_class=, ... separated by commas; pagefs-objstore(8) has all, and credentials. "
+         "Add "
          "key_file=FILE or passphrase_file=FILE if it is encrypted",
          .text = &options},
         CMD_JSON(&json),

@@ -71,7 +71,7 @@ int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv)
     const struct dev_verb *verb = cmd->data;
     struct dev_call c = {0};
     const struct pfs_option options[] = {
-        {"from", 'f', "NAME[@TIME]", "another database, or its past", .text = &c.from},
+        {"from", 'f', "NAME[@TIME]", "begin with this database, or with its past", .text = &c.from},
         CMD_URL_DATABASE(&c.database),
         CMD_URL_ROLE(&c.role),
         {"history", 0, NULL, "also the past of all databases, to free its space",
@@ -79,7 +79,8 @@ int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv)
         {"dry-run", 'n', NULL, "only print what would be deleted", .flag = &c.dry_run},
         {"pg-bindir", 'B', "DIR",
          "the new programs (default: pagefs.conf's version, or the newest)", .text = &c.bindir},
-        {"old-pg-bindir", 'b', "DIR", "the old ones, if they have moved", .text = &c.old_bindir},
+        {"old-pg-bindir", 'b', "DIR", "the old programs, if they have moved",
+         .text = &c.old_bindir},
         CMD_SCRIPT(&c.script),
         CMD_JSON(&c.json),
         {0},

@@ -44,7 +44,7 @@ struct cmd_rehearsal {
                 .flag = &(r)->shows_values),                                                       \
         CMD_ROW("hide-values", 0, NULL, "don't report them even on a terminal",                    \
                 .flag = &(r)->hides_values),                                                       \
-        CMD_ROW("foreign-servers", 0, NULL, "go on even if the copy could reach them",             \
+        CMD_ROW("foreign-servers", 0, NULL, "go on even if the copy could reach foreign servers",  \
                 .flag = &(r)->allows_foreign_servers),                                             \
         CMD_ROW("allow-connect", 0, "ADDRESS",                                                     \
                 "let the command reach this HOST:PORT or socket, too, or \"all\"; repeatable",     \

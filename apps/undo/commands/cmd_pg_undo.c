@@ -369,7 +369,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          .flag = &u.only_model},
         {"fill", 0, "COLUMN=VALUE", "for a restored TABLE.COLUMN in newer rows; repeatable",
          .texts = u.fills, .max = PFS_PG_UNDO_TABLES_MAX},
-        {"side-table", 0, "NAME", "save values that can't stay in this new table",
+        {"side-table", 0, "NAME", "save the values that can't stay in this table",
          .text = &u.side_table},
         {"apply", 0, NULL, "rehearse, take a snapshot, and run it on the branch's server",
          .flag = &apply},
@@ -383,16 +383,18 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          .flag = &c.one_by_one},
         {"where", 0, "SQL", "only rows that matched this, before or after the change",
          .text = &u.where},
-        {"since", 's', "WHEN",
-         "choose the transactions as `pg log` does, and also by:", .text = &c.filter.since},
-        {"until", 'u', "WHEN", "their end; default: now", .text = &c.filter.until},
-        {"touching", 0, "TABLE", "a table that they changed; repeatable", .texts = c.touching,
-         .max = PFS_PG_UNDO_TABLES_MAX},
-        {"making", 0, "SQL", "what they made true for a row of that table", .text = &c.making},
-        {"database", 'd', "NAME", "their database", .text = &c.filter.database},
+        {"since", 's', "WHEN", "choose the transactions since then, as `pg log` does",
+         .text = &c.filter.since},
+        {"until", 'u', "WHEN", "with --since: up to then; default: now", .text = &c.filter.until},
+        {"touching", 0, "TABLE", "only transactions that changed it; repeatable",
+         .texts = c.touching, .max = PFS_PG_UNDO_TABLES_MAX},
+        {"making", 0, "SQL", "only those that made this true for a row of that table",
+         .text = &c.making},
+        {"database", 'd', "NAME", "only those in this database", .text = &c.filter.database},
         {"kind", 'k', "KIND,...", "insert, update, delete, truncate, drop, alter and so on",
          .text = &c.filter.kinds},
-        {"min-rows", 'm', "N", "their size", .number = &c.filter.min_rows, .max = INT64_MAX},
+        {"min-rows", 'm', "N", "only those that changed at least so many rows",
+         .number = &c.filter.min_rows, .max = INT64_MAX},
         CMD_JSON(&json),
         CMD_PGDATA(&u.pg.pgdata),
         CMD_PG_BINDIR(&u.pg.bindir),
@@ -446,7 +448,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 static const char help[] =
     "Undo puts back exactly the values that these transactions changed. It refuses if\n"
     "those rows were written since, or if a constraint would break. It doesn't repair\n"
-    "what the application derived from them.\n"
+    "what the application derived from them. The exception is --on-conflict keep,\n"
+    "which recomputes the counts, sums and maxima that it recognizes.\n"
     "\n"
     "It prints the SQL, unless you give --dry-run or --apply. It also lists the other\n"
     "transactions that wrote rows with the same keys, and leaves them alone.\n"

@@ -287,7 +287,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         CMD_IGNORE(&u->obstacles.consent),
         {"rollback", 0, NULL, "return to the moment before the last upgrade", .flag = &c.rollback},
         {"pg-bindir", 'B', "DIR", "the programs of the version to change to", .text = &u->bindir},
-        {"old-pg-bindir", 'b', "DIR", "those of a stopped cluster's present version",
+        {"old-pg-bindir", 'b', "DIR", "the programs of a stopped cluster's present version",
          .text = &u->current.bindir},
         CMD_PG_SET(&u->current.settings),
         CMD_PGDATA(&u->current.pgdata),

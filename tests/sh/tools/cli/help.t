@@ -74,6 +74,7 @@ if test -n "${WRITE_GOLDEN-}"; then
 fi
 is "$(sed -n "$begin,${end}p" "$manual" | sed '1,2d;$d')" "$(command_list)" \
     'pagefs(8) lists all commands'
+ok 'the manual pages have the options of --help' "$top/tools/manual-options.py" --check "$top"/man/*
 
 # ---- JSON ----------------------------------------------------------------------------------------
 
