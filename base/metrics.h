@@ -1,6 +1,6 @@
 /* The metrics that a program reports. Each is one row of a table. Its place in `status --json`
- * (fs/store/stats_json.h) and its lines for Prometheus (below) are derived from that row, and a
- * test (tests/unit/fs/api/test_metrics.c) checks that the manual has the row's text. */
+ * (fs/store/stats_json.h) and its lines for Prometheus (below) are derived from that row, and so
+ * is its line in docs/metrics.md (tests/sh/tools/cli/monitoring.t). */
 #ifndef PFS_BASE_METRICS_H
 #define PFS_BASE_METRICS_H
 

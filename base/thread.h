@@ -1,5 +1,5 @@
 /* Starting threads. Each has a name, which top -H, gdb and perf show; docs/design/locks.md lists
- * them. For work that is due now and then, a task of workers.h is cheaper than a thread. */
+ * the main ones. For occasional work, a task of workers.h is cheaper than a thread. */
 #ifndef PFS_BASE_THREAD_H
 #define PFS_BASE_THREAD_H
 

@@ -122,7 +122,7 @@ struct pfs_objstore {
  *
  *   storage_class=, sse=, sse_kms_key_id=   of new objects
  *   ca=FILE                 certificates that sign the endpoint's, else the system's
- *   timeout=30s             how long a call retries
+ *   timeout=SPAN            how long a call retries
  *   max_send=, max_receive= MiB per second, for each request
  *   as_of=TIME              a bucket with versioning as it was then, read-only (s3_as_of.c)
  *   key_file=FILE           encrypt objects (crypt.h); this file opens the store's key ring

@@ -126,6 +126,7 @@ static json_t *branch_json(struct pfs_node *node, const struct pfs_branch_ref *r
     find_lags(&s, ref->start);
     pfs_json_set_text(j, "name", ref->name);
     pfs_json_set_uint(j, "id", ref->id);
+    pfs_json_set_bool(j, "unwritten", s.committed <= ref->start);
     json_object_set_new(j, "writer", s.writer ? json_string(s.writer) : json_null());
     pfs_json_set_metrics(j, pfs_stage_metrics, &s);
     return j;

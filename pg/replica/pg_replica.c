@@ -197,6 +197,7 @@ int pfs_pg_primary_inspect(const struct pfs_pg_primary *p, struct pfs_pg_primary
     branch = pfs_json_named(json_object_get(reply, "branches"), p->branch);
     lsn = pfs_json_uint(branch, "committed_bytes");
     out->served = json_object_get(reply, "pageservers") != NULL;
+    out->is_unwritten = pfs_json_bool(branch, "unwritten");
     out->writer = pfs_path("%s", pfs_json_string(branch, "writer"));
     out->root = pfs_path("%s/snapshots/%s@%X-%X", p->mount, p->branch, (unsigned)(lsn >> 32),
                          (unsigned)lsn);
@@ -213,7 +214,8 @@ static int find_primary(const struct pfs_pg_cluster *c, const struct pfs_pg_prim
 
     if (err)
         return err;
-    if (!s->server.port || (s->served && pfs_address_split(s->writer.s, host, port)))
+    if (!s->server.port || s->is_unwritten ||
+        (s->served && pfs_address_split(s->writer.s, host, port)))
         return pfs_fail(PFS_EAGAIN, "no server runs on branch %s", p->branch);
     if (!s->served || pfs_address_is_loopback(s->writer.s)) {
         *conninfo = pfs_pg_conninfo_local(&s->server);

@@ -46,6 +46,7 @@ struct pfs_pg_primary_state {
     struct pfs_path writer;      /* the address of the branch's writer; "": unknown */
     struct pfs_pg_server server; /* as in postmaster.pid; port 0: there is none */
     bool served;
+    bool is_unwritten; /* the state is still the parent's, and so is its postmaster.pid */
 };
 int pfs_pg_primary_inspect(const struct pfs_pg_primary *p,
                            struct pfs_pg_primary_state *out) PFS_MUST_USE;

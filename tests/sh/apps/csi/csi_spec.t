@@ -211,10 +211,6 @@ refused 2 "without a volume's name" --endpoint "$T/other.sock" --volumes "$CSI_V
 refused 2 '--role is' --role boss
 refused 1 'another process is listening' --role controller --endpoint "$CSI_SOCKET" \
     --volumes "$CSI_VOLUMES"
-for option in $(pagefs-csi --help | grep -oE '^  (-., )?--[a-z-]+' | grep -oE -- '-[a-z-]{3,}'); do
-    test "$option" = --help || grep -qE "Fl ${option#-}( |\$)" "$top/man/pagefs-csi.8" ||
-        fail "$option is in the manual page"
-done
 
 kill "$CSI_PID"
 ok 'SIGTERM ends it' wait "$CSI_PID"

@@ -31,6 +31,10 @@ quietly pg start main -p "$first" --set max_wal_senders=12 || bail 'no server'
 fails 1 'replication connection.*"nobody" does not exist' 'a wrong user' \
     pg replica main --primary user=nobody
 is "$(names)" '"main"' '... leaves no branch'
+quietly pagefs branch create -V "$m" fresh
+fails 1 'no server runs on branch fresh' "a parent's server isn't a new branch's primary" \
+    pg replica fresh
+quietly pagefs branch delete -V "$m" fresh
 sql "$first" "create tablespace space location '$m/space'"
 install -do postgres "$m/brief" && sql "$first" "create tablespace brief location '$m/brief'"
 sql "$first" 'create table t tablespace space as select 1 as n; checkpoint'
