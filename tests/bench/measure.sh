@@ -55,10 +55,10 @@ hang_seconds=${BENCH_HANG:-1800}
 # round. The others run once, in this order: Ceph comes last, since it keeps running.
 short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
     tuning-writes tuning-reads tuning-workload)
-long=(history sustained sustained-copies sustained-slow transactions transactions-slow
-    sysbench half-load serial sustained-served copies copies-large db-create test-suite
-    gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
-    pageserver-reads bucket-commits bucket-cold bucket-recovery import remote)
+long=(history sustained sustained-copies sustained-slow sustained-btrfs transactions
+    transactions-slow sysbench half-load serial sustained-served copies copies-large db-create
+    test-suite gateway-selects follow follow-logical mistakes undo ha pageserver-takeover
+    pageserver-mount pageserver-reads bucket-commits bucket-cold bucket-recovery import remote)
 on_request=(tuning-io-method light-space db-many branches-many volumes-idle volumes-readers
     volumes-misses alternating append load load-model bucket-cold-limited bucket-cold-schema
     bucket-cold-large bucket-cold-large-more)
@@ -67,10 +67,10 @@ on_request=(tuning-io-method light-space db-many branches-many volumes-idle volu
 declare -A compared=(
     [tpcb-8]='pagefs ext4 served standbys' [copy]='pagefs ext4 served'
     [cold]='pagefs light ext4 served'
-    [sustained]='pagefs ext4 btrfs btrfs-no-images' [sustained-served]='served standbys'
+    [sustained-btrfs]='pagefs btrfs btrfs-no-images' [sustained-served]='served standbys'
     [tuning-reads]='pagefs served' [half-load]='ext4 pagefs'
 )
-for name in tpcb-1 select latency spill temp index dump throttled history sustained-slow \
+for name in tpcb-1 select latency spill temp index dump throttled history sustained sustained-slow \
     transactions transactions-slow sysbench append load; do
     compared[$name]='pagefs ext4'
 done

@@ -86,9 +86,10 @@ if test -n "$out"; then
 fi
 
 # What each measurement records: the start of the run, the commit and the machine.
+cpu() { sed -n "/^$1/{s/.*: //p;q}" /proc/cpuinfo; }
 commit=$(git -C "$here" describe --always --dirty --abbrev=8 --exclude '*' 2>/dev/null)
 printf '%s\t%s\t%s CPUs (%s), %s GiB of memory, Linux %s' "$(date -u +%FT%TZ)" \
-    "${commit:-unknown}" "$(nproc)" "$(sed -n '/^model name/{s/.*: //p;q}' /proc/cpuinfo)" \
+    "${commit:-unknown}" "$(nproc)" "$(cpu 'model name'), family $(cpu 'cpu family')" \
     "$(free -g | awk '/^Mem/ { print $2 }')" "$(uname -r | cut -d. -f1,2)" >"$progress/run"
 
 until PAGEFS_BENCH_PROGRESS=$progress "${network[@]}" "$here/measure.sh"; do

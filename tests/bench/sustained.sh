@@ -228,7 +228,7 @@ sustain() {
 
 # The next case goes on with this volume.
 case_sustained() {
-    [[ $system = @(pagefs|ext4|xfs|btrfs*) ]] || return 0
+    [[ $system = @(pagefs|ext4|xfs|btrfs) ]] || return 0
     if test "$system" = pagefs; then place_large "$T"; else place_large "${root[$system]}"; fi
     start_large
     sustain sustained "$T"
@@ -255,17 +255,24 @@ case_sustained-slow() {
     remove_slow_disk
 }
 
-case_transactions() {
-    local workload=transactions place=$T/tuned
-    [[ $system = @(pagefs|ext4) ]] || return 0
+# sustain_apart ROW: on a cluster of its own
+sustain_apart() {
+    local place=$T/$1
     test "$system" = pagefs || place=${root[$system]}
     mkdir -p "$place" && place_large "$place"
     start_large
-    sustain transactions "$T"
+    sustain "$1" "$T"
     lift_limit
     pg_stop "$cluster" immediate
     umount_large
     rm -rf "$large"
+}
+
+case_sustained-btrfs() { sustain_apart sustained-btrfs; }
+
+case_transactions() {
+    [[ $system = @(pagefs|ext4) ]] || return 0
+    workload=transactions sustain_apart transactions
 }
 
 case_transactions-slow() { workload=transactions case_sustained-slow; }

@@ -100,7 +100,7 @@ FIGURES = [
         "the same load on btrfs",
         PAGEFS | {"btrfs": "btrfs", "btrfs-no-images": "btrfs without page images"},
         [("pagefs", "btrfs"), ("pagefs", "btrfs-no-images")],
-        *sustained_rows("sustained", "TPC-B"),
+        *sustained_rows("sustained-btrfs", "TPC-B"),
     ),
     table(
         "other sustained loads", WITH_EXT4, TO_EXT4,
@@ -335,7 +335,7 @@ FIGURES = [
 HEADLINE_COPIES = {
     ("copy-rested", "managed"): "a database that pagefs manages, at rest",
     ("copy-rested", "pagefs"): "a primary with {copy-wal} MiB of WAL since its checkpoint",
-    ("copy-large", "pagefs"): "a primary with {copy-large-wal} MiB",
+    ("copy-large", "pagefs"): "a primary with {copy-large-wal} MiB, on a slower machine",
     ("copy-large", "plain"): "the same with Postgres' own recovery, for comparison",
     ("copy-follower", "pagefs"): "a follower with {copy-follower-wal} MiB",
     ("copy-sustained", "pagefs"): "a primary whose load keeps both CPUs busy",
@@ -348,11 +348,11 @@ HEADLINE_SUITES = {
 # The README's ratios of pagefs to another system, by name and system.
 HEADLINE_RATIOS = {
     ("sustained", "ext4"): "sustained TPC-B, with twice as much data as memory",
-    ("sustained", "btrfs"): "the same",
-    ("sustained", "btrfs-no-images"): "the same",
     ("sustained-slow", "ext4"): "the same on a slow disk (125 MB/s, 3,000 IOPS, 1 ms a sync)",
     ("transactions", "ext4"):
         "sustained TPC-B, [tuned for transactions](docs/guides/tuning.md#transactions-or-scans)",
+    ("sustained-btrfs", "btrfs"): "sustained TPC-B, on a slower machine",
+    ("sustained-btrfs", "btrfs-no-images"): "the same",
     ("tpcb-8", "ext4"): "a short TPC-B run, with all data in memory",
     ("copy", "ext4"): "COPY",
     ("cold-scan", "ext4"): "a cold scan",
