@@ -53,7 +53,8 @@ def cold_table(title: str, case: str, *systems: str) -> Table:
         ("start-requests", "GET requests until then", ""),
         ("start-unread", "Fetched until then, and not read", "MiB"),
     ]
-    named = ((f"{case}-{name}", text, unit) for name, text, unit in rows)
+    named = ((f"{case}-{name}", text, unit) for name, text, unit in rows
+             if "aged" in systems or not name.startswith("parallel"))  # only there with workers
     return table(title, {system: COLD_SYSTEMS[system] for system in systems}, [], *named)
 
 
