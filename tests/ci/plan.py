@@ -28,6 +28,7 @@ HEADING = "# Where CI continues. Written by .ci/run; tests/ci/plan.py describes 
 # Budgets and costs are in CPU seconds.
 USUAL_BUDGET = 800
 LEAST_BUDGET = 200  # so that the rotation advances even on a machine that has no time left
+LEAST_BUDGET_FOR_PLANTS = 400  # even one of them may take four minutes on a slow machine
 COST_OF_ANALYSIS = 0.6  # for one C file
 # For each step of .ci/run: its share of the budget, and the average cost of one of its tests.
 STEPS = {
@@ -184,7 +185,7 @@ def print_tests(rotation: Rotation, changed: list[str], budget: float) -> None:
         rotation.advance(suite, in_turn[-1])
 
     due = due_plants(read_tables(), rotation.waiting_plants, changed)
-    count = count_for("plants", budget)
+    count = count_for("plants", budget) if budget >= LEAST_BUDGET_FOR_PLANTS else 0
     rotation.waiting_plants = due[count:]
     explain("Planted faults", due[:count])
     explain("Planted faults that wait for the next run", rotation.waiting_plants, most=20)

@@ -32,6 +32,7 @@ web_page() {
 # ask SQL: runs a query in the page's box.
 ask() { page type '[name=sql]' "$1" && page press '#run'; }
 # copy_command XID BUTTON: sets copied to what the keyboard copies left of the row's first button.
+# shellcheck disable=SC2034 # copied is for the tests
 copy_command() {
     page focus "$1" "$2" && page key SHIFT+TAB && page copy "$T/copied"
     copied=$(<"$T/copied")
