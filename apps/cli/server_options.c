@@ -64,15 +64,14 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          .flag = &isolated},
         CMD_FOREIGN_SERVERS(&foreign_servers),
         {"port", 'p', "N",
-         "the server's port; by default the original's configured one, and otherwise the first "
-         "free port from 5433",
+         "the server's port. An original gets its configured one by default. A copy, or a server "
+         "without a configured port, gets the first free one from 5433",
          .number = &port, .min = 1, .max = 65535},
         CMD_JSON(&o->json),
         CMD_SCRIPT(&o->script),
         {"switch-over", 0, NULL,
          "afterwards, stop the original and start the copy in its place, losing no commit; with "
-         "CONNINFO, "
-         "you are told when to stop it. VOLUME must be mounted",
+         "CONNINFO, you are told when to stop it. VOLUME must be mounted",
          .flag = &o->switch_over, .refused_letter = 's'},
         {"logical", 'L', NULL, "copy one database with pg_dump, which needs no REPLICATION",
          .flag = &o->logical},
@@ -84,7 +83,7 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
         CMD_URL_ROLE(&o->role),
         {"superuser", 'S', NULL, "make that role a superuser", .flag = &o->superuser},
         {"forget", 'F', NULL, "don't use the options of earlier imports", .flag = &o->forget},
-        {"force", 0, NULL, "replace an earlier import even if it was changed since",
+        {"force", 0, NULL, "when an earlier import is replaced: even if it was changed since",
          .flag = &o->force},
         {"exclude-schema", 0, "NAME,...", "leave these schemas of a dump out", .take = take_names,
          .ctx = &o->excluded_schemas},

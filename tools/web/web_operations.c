@@ -214,7 +214,7 @@ static const struct cmd_op *command_of(const char *op)
     return (*cmd)->op;
 }
 
-/* With the checks of the operation's command. A point may be typed as for that command. */
+/* Run an operation as its command does: with the same checks, and the same spellings of points. */
 static int perform(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
 {
     json_t *translated = json_deep_copy(request), *reply = NULL;

@@ -369,7 +369,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          .flag = &u.only_model},
         {"fill", 0, "COLUMN=VALUE", "for a restored TABLE.COLUMN in newer rows; repeatable",
          .texts = u.fills, .max = PFS_PG_UNDO_TABLES_MAX},
-        {"side-table", 0, "NAME", "save the values that can't stay in this table",
+        {"side-table", 0, "NAME", "a table that keeps the values which would be lost",
          .text = &u.side_table},
         {"apply", 0, NULL, "rehearse, take a snapshot, and run it on the branch's server",
          .flag = &apply},

@@ -10,10 +10,11 @@
 
 #define ORIGIN_COLUMNS    2      /* an oid and a text; no other shared catalog has two columns */
 #define COLUMN_COUNT      0x07FF /* Postgres' HEAP_NATTS_MASK */
-#define SHORT_TEXT        0x01   /* in the first byte of a text: its header has 1 byte, and not 4 */
+#define SHORT_TEXT        0x01   /* this bit marks a text value with a 1-byte header */
 #define NAME_BYTES_NEEDED 40
 
-/* Returns false if the row isn't an origin with the name of such a mark. */
+/* Read the undone transactions from a new row of pg_replication_origin. Returns false for a row of
+ * another catalog, and for an origin whose name isn't pagefs_undo_XID... */
 static bool decode(const struct pfs_pg_row_write *row, struct pfs_pg_undone *out)
 {
     char name[NAME_BYTES_NEEDED] = "", separator;

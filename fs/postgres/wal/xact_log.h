@@ -40,7 +40,7 @@ struct pfs_pg_commit {
     struct pfs_pg_table_rows *tables; /* users' tables in which it changed rows, by oid */
     struct pfs_pg_ddl *ddl;
     struct pfs_pg_skipped skipped;    /* changes that a logical follower didn't apply */
-    struct pfs_pg_undone undone;      /* what it takes back, if it is an undo */
+    struct pfs_pg_undone undone;      /* for an undo: the transactions that it takes back */
     const struct pfs_pg_names *names; /* the names just after this commit; or NULL */
 };
 

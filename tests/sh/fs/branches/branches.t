@@ -292,7 +292,8 @@ is "$(python3 "$T/meanwhile" "$M" "$V")" '0 True' 'who comes while it is replace
 umount_vol "$M"
 ok 'the volume is clean' pagefs check "$V"
 
-# The time of the last write is stored only at the unmount, and so after the fork.
+# The time of the last write is stored only at the unmount, and so after the fork. The pauses
+# give the writes different times.
 mkvol "$T/late" && mount_vol "$T/late" "$M" || bail 'no mount'
 for text in a b c; do dd conv=notrunc status=none of="$B/main/file" <<<$text && sleep 0.1; done
 mkdir "$B/heir" && umount_vol "$M" && mount_vol "$T/late" "$M" || bail 'no branch'
