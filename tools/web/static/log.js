@@ -39,7 +39,7 @@ export const marks = (branch, x) => (branch === log.branch ? log.transactions : 
 
 function transactionRow(t) {
   const {branch} = log, {command, obstacle} = wayBack(branch, t);
-  return row(`${branch} ${t.xid}`, cell('', `${t.xid}`), cell('', date(t.time_ns)), cell('', t.database ?? ''),
+  return row(`${branch} ${t.xid}`, cell('', `${t.xid}`), cell('date', date(t.time_ns)), cell('', t.database ?? ''),
     cell(`what ${color(t, '')}`, deeds(t)),
     command ? cell('command', copyable(`Command that undoes ${t.xid}`, command)) : cell('command notes', obstacle),
     cell('actions', button(me.rows ? 'Show rows' : 'Details', () => openTransaction(branch, t)),

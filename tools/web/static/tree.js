@@ -109,7 +109,7 @@ function branchRow(b, line, size, largest) {
 // A gateway's tokens can't change snapshots.
 const snapshotRow = (s) => row(s.name, cell('name s1', readable(s.name)),
   labeled('of', cell('name', readable(s.branch ?? ''))),
-  cell('', date(s.time_ns ?? s.created_ns)), labeled('expires', cell('', date(s.expires_ns) || 'never')),
+  cell('date', date(s.time_ns ?? s.created_ns)), labeled('expires', cell('date', date(s.expires_ns) || 'never')),
   cell('notes', s.holds.length ? `held by ${s.holds.join(', ')}` : ''),
   labeled('own', cell('number', s.unique_bytes === undefined ? 'unknown' : bytes(s.unique_bytes))),
   cell('actions', uses(s.name), button('Branch', change('branch', '', s.name), !may('create')),
