@@ -3,7 +3,7 @@
 #define PFS_BASE_PROGRAM_VERSION_H
 
 #ifndef PFS_VERSION
-#define PFS_VERSION "0.8"
+#define PFS_VERSION "0.9"
 #endif
 
 #endif
