@@ -13,6 +13,7 @@ const CONTENTS = `select 'current', current_database()::text union all
 
 const form = $('#query form').elements;
 let checkedOut = ''; // in a project: the name of git's database
+let listed = ''; // the state whose tables are shown
 
 // The operation and fields for what the form names. The checked-out database is asked as the application's role.
 function chosenState() {
@@ -24,22 +25,25 @@ function chosenState() {
   return ['pg.query', {point, database, cluster: clusterOf(point)}];
 }
 
-// Returns a function that runs a query and draws its answer or error, unless it was called again meanwhile.
+// `ask` runs a query and draws its answer or error, unless `ask` or `abandon` was called meanwhile.
 function latest(draw, fail) {
   let turn = 0;
-  return async ([operation, fields], sql) => {
+  async function ask([operation, fields], sql) {
     const mine = ++turn;
     await send(operation, {...fields, sql})
       .then((answer) => mine === turn && draw(answer), (error) => mine === turn && fail(error.message));
-  };
+  }
+  return {ask, abandon: () => ++turn};
 }
 
+// A query that is still running no longer answers what the form asks, so its rows must not appear.
 function tell(text, kind = 'notes') {
+  result.abandon();
   Object.assign($('#outcome'), {textContent: text, className: kind});
   $('#result').replaceChildren();
 }
 
-const showResult = latest(({columns, rows, more}) => {
+const result = latest(({columns, rows, more}) => {
   const value = (text) => text === null ? cell('notes', 'NULL') : html('td', {title: text}, text);
   tell(more ? `The first ${rows.length} rows.` : rows.length === 1 ? '1 row.' : `${rows.length} rows.`);
   $('#result').append(html('thead', {}, html('tr', {}, ...columns.map((name) => html('th', {}, name)))),
@@ -49,27 +53,34 @@ const showResult = latest(({columns, rows, more}) => {
 const setDatabases = (names, current) =>
   form.target.replaceChildren(...names.map((name) => new Option(name, name, false, name === current)));
 
-const showContents = latest(({rows, more}) => {
+const contents = latest(({rows, more}) => {
   const named = (kind) => rows.filter((row) => row[0] === kind).map((row) => row[1]);
   const open = (name) => () => {
     form.sql.value = `select * from ${name} limit 100`;
-    run(false);
+    run();
   };
   setDatabases(named('database'), named('current')[0]);
   $('#tables').replaceChildren(...named('table').map((name) => button(name, open(name))),
     more ? 'and more' : named('table').length ? '' : 'No tables.');
 }, (message) => {
+  listed = '';
   form.target.prepend(...form.target.options[0]?.value === '' ? [] : [new Option('(default)', '')]);
   $('#tables').replaceChildren(html('span', {class: 'bad'}, message));
 });
 
-// Listing the tables may take a temporary server, so a click on one doesn't list them again.
-async function run(lists = true) {
+// Listing the tables may take a temporary server, so they are listed again only for another state, or on request.
+function listTables([operation, fields], again) {
+  const state = JSON.stringify([operation, fields]);
+  if (again || state !== listed) contents.ask([operation, fields], CONTENTS);
+  listed = state;
+}
+
+async function run({listAgain = false} = {}) {
   try {
     const state = chosenState(), sql = form.sql.value.trim();
     tell(sql ? 'Running…' : '');
-    if (lists) showContents(state, CONTENTS);
-    if (sql) await showResult(state, sql);
+    listTables(state, listAgain || !sql);
+    if (sql) await result.ask(state, sql);
   } catch (error) {
     tell(error.message, 'bad');
   }
@@ -82,7 +93,7 @@ export function queryBefore(t) {
   setDatabases([t.database ?? ''], t.database ?? '');
   if (table) form.sql.value = `select * from ${table.map(quoted).join('.')} limit 100`;
   form.sql.focus();
-  run();
+  run({listAgain: true});
 }
 
 // Makes a project's checked-out database the one that is queried unless the form names another state.
@@ -91,7 +102,7 @@ export function queryProject({name, role}) {
   form.sql.placeholder = `A read-only query, as ${role}`;
   form.source.value = form.moment.value = '';
   form.target.replaceChildren();
-  run();
+  run({listAgain: true});
 }
 
 $('#query form').onsubmit = (event) => {
@@ -101,5 +112,5 @@ $('#query form').onsubmit = (event) => {
 form.sql.onkeydown = (event) => {
   if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) run();
 };
-form.target.onchange = $('#tables button').onclick = () => run();
+form.target.onchange = $('#tables button').onclick = () => run({listAgain: true});
 form.moment.oninput = form.source.oninput = () => tell('Run the query to see that state.');
