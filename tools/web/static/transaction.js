@@ -8,11 +8,14 @@ const command = (...words) => `pagefs ${[...words, '-V', me.volume ?? 'VOLUME'].
 const clusterOptions = (t) => clusterOf(t.before) ? ['--pgdata', clusterOf(t.before)] : [];
 
 // A follower's mistakes are undone on the server that it follows.
-const isFollowed = (branch) => known.status.follower?.branch === branch;
+const isFollowed = (branch) => known.tree.branches.some((b) => b.name === branch && b.purpose === 'follower');
 const serverOptions = (branch) => isFollowed(branch) ? ['--on', 'URL'] : [];
 
 const undoCommand = (branch, t, option) =>
   command('undo', `${t.xid}`, option, ...serverOptions(branch), '--branch', branch, ...clusterOptions(t));
+
+const isOnlyRefresh = (t) => !t.tables?.length && t.ddl?.length > 0 &&
+  t.ddl.every((d) => d.kind === 'rewrite' && d.object === 'materialized view');
 
 // The command that takes a transaction back, with one for a trial if there is any; or else the obstacle.
 // `undo` works within one database, so it can't take back what was done to a database as a whole.
@@ -23,6 +26,7 @@ export function wayBack(branch, t) {
     return {command: command('pg', 'recover', t.before, '--database', whole.name, ...serverOptions(branch))};
   }
   if (whole || !t.database) return {obstacle: 'None: undo works within one database.'};
+  if (isOnlyRefresh(t)) return {obstacle: 'None: undo doesn\'t take back the refresh of a materialized view.'};
   return {command: undoCommand(branch, t, '--apply'), trial: undoCommand(branch, t, '--dry-run')};
 }
 

@@ -6,6 +6,7 @@
 . "$(dirname "$0")/../../follow.sh"
 . "$(dirname "$0")/../../quorum.sh"
 . "$(dirname "$0")/../../served.sh"
+. "$(dirname "$0")/../../gateway_lib.sh"
 . "$(dirname "$0")/../../browser_lib.sh"
 need chromedriver pagefs-safekeeper pagefs-pageserver
 count='select count(*) from item'
@@ -39,6 +40,18 @@ outputs '... whose rows are back' 10 sql "$port" "$count"
 catches_up
 page press '#reread'
 page see '#transactions' "10 inserted in public.item"
+gateway_start --volume "shop=$m" || bail 'no gateway'
+page open "$PAGEFS_URL/shop"
+page type '#login input' "$PAGEFS_TOKEN"
+page press '#login button'
+page see '#log' 'Transactions in main'
+page press '#least [value="1"]'
+page click "$xid" Details
+page see '#transaction' 'and URL by that of the followed server'
+gateway_stop
+unset PAGEFS_URL PAGEFS_CA PAGEFS_TOKEN PAGEFS_PG_PORT
+page open "$(grep '^http' "$T/spawn.$web.log")"
+page see '#log' 'Transactions in main'
 quietly pagefs follow --pause "$m"
 page type '[name=source]' ''
 ask "$count"

@@ -19,6 +19,8 @@ sleep 1.1 # the page takes whole seconds
 before=$(TZ=Asia/Tokyo date +%FT%T)
 xid=$(sql "$port" 'delete from "<b>orders"; select txid_current()')
 count='select count(*) from "<b>orders"'
+has_temporary_copy() { pagefs tree --json | grep -q '"scratch"'; }
+has_no_temporary_copy() { ! has_temporary_copy; }
 start_browser
 
 # ---- without --rows ------------------------------------------------------------------------------
@@ -48,9 +50,13 @@ narrow query
 page type '[name=source]' ''
 ask "$count"
 page see '#result' '^count.0$'
+ask 'select pg_sleep(3)'
+wait_for 60 has_temporary_copy || bail 'the slow query does not start'
 page keys '[name=moment]' 01
 page keys '[name=sql]' ' '
 page key CONTROL+ENTER
+page see '#outcome' 'time is incomplete'
+wait_for 60 has_no_temporary_copy && sleep 1 # the slow query's answer arrives
 page see '#outcome' 'time is incomplete'
 page count '#result tr' 0
 page type '[name=moment]' "$before"
@@ -74,7 +80,10 @@ copy_command "$xid" 'Show rows'
 ok 'the copied command works in a shell with another volume' \
     env PAGEFS_VOLUME="$T/other" bash -c "$copied"
 outputs '... the rows are back' 2000 sql "$port" "$count"
+sql "$port" 'create materialized view total as select 1'
+sql "$port" 'refresh materialized view total'
 page press '#reread'
+page see '#transactions' 'REWRITE MATERIALIZED VIEW public.total None: '
 page see '#transactions .s2' "^Undo of $xid: 2,000 inserted"
 page see '#transactions' 'CREATE DATABASE shop None: '
 says "\(the undo of $xid\)" 'pg log marks the undo, too' pagefs pg log --min-rows 1
