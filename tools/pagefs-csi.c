@@ -132,8 +132,8 @@ static int parse(struct arguments *a, int argc, char **argv)
         {"node-id", 0, "NAME", "this node's name in Kubernetes (default: the host's name)",
          .text = &d->node_id},
         {"role", 0, "ROLE",
-         "all (the default), or only controller, node or mounts; or certificates, which keeps "
-         "those of the Helm chart",
+         "all (the default), or only controller, node or mounts; or certificates, which issues "
+         "and renews the Helm chart's certificates",
          .take = take_role, .ctx = &d->roles},
         {"state-dir", 0, "DIR", "where the driver records its mounts (default " STATE_DIR ")",
          .text = &d->state_dir},

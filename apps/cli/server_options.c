@@ -56,7 +56,7 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          "make it a copy, which archives nothing and runs no subscriptions or jobs",
          .flag = &o->pg.copy},
         {"original", 0, NULL,
-         "make it the original, which archives and runs jobs; what it lacks is named",
+         "make it the original, which archives and runs jobs, and say what it lacks",
          .flag = &o->pg.original},
         {"isolated", 0, NULL,
          "block a copy's outgoing connections: foreign servers, dblink and programs reach neither "

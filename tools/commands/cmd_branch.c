@@ -138,7 +138,8 @@ static const struct cmd create = {
                         "have Postgres on the parent run a checkpoint first, so that a server on "
                         "the new branch has almost nothing to recover",
                         .field = ".checkpoint"},
-                       {"protect", 'p', NULL, "refuse to delete or reset it", .field = "protect"}},
+                       {"protect", 'p', NULL, "refuse to delete, reset or restore it",
+                        .field = "protect"}},
            .check = prepare_parent, .says = "Created branch {name} from {parent} at {fork}.",
            .print = cmd_print_made),
 };
@@ -472,8 +473,8 @@ static const struct cmd set = {
               "when to delete it automatically: 2h, 3d, 2026-11-23T10:00:00Z, never",
               .field = "expires_ns"},
              {"time", 't', "SPAN",
-              "keep its history for this long: 1h, 7d, forever; 0 with no --bytes: use the "
-              "volume's setting",
+              "keep its history for this long: 1h, 7d, forever; if this and --bytes are 0, the "
+              "volume's retention applies",
               .field = "keep_ns"},
              {"quota", 'q', "SIZE", "refuse writes while it takes more; none: the volume's default",
               .field = "quota_bytes"},

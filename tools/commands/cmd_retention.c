@@ -58,8 +58,8 @@ static const struct cmd retention = {
         "keep",
         .options =
             {{"time", 't', "SPAN", "1h, 7d, 4w, forever, or 0: no history", .field = "keep_ns"},
-             {"bytes", 0, "SIZE", "500M, 50G, or none, which is 0 as well: no limit",
-              .field = "keep_bytes", .refused_letter = 'b'},
+             {"bytes", 0, "SIZE", "500M or 50G; none or 0 means no limit", .field = "keep_bytes",
+              .refused_letter = 'b'},
              {"branch", 'B', "NAME", "only this branch; --time 0 --bytes none: as for the volume",
               .field = "branch"},
              {"keep-journal", 'K', NULL,

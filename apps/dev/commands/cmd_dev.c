@@ -74,7 +74,7 @@ int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv)
         {"from", 'f', "NAME[@TIME]", "begin with this database, or with its past", .text = &c.from},
         CMD_URL_DATABASE(&c.database),
         CMD_URL_ROLE(&c.role),
-        {"history", 0, NULL, "also the past of all databases, to free its space",
+        {"history", 0, NULL, "also delete the history of all databases, to free space",
          .flag = &c.history, .refused_letter = 'a'},
         {"dry-run", 'n', NULL, "only print what would be deleted", .flag = &c.dry_run},
         {"pg-bindir", 'B', "DIR",

@@ -334,7 +334,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         CMD_VOLUME(&c.line.volume),
         {"branch", 'b', "BRANCH", "where the transaction ran (default: the default branch)",
          .text = &u.branch},
-        {"table", 't', "TABLE", "only its part in this table; repeatable", .texts = u.tables,
+        {"table", 't', "TABLE", "only the changes to this table; repeatable", .texts = u.tables,
          .max = PFS_PG_UNDO_TABLES_MAX},
         {"on-conflict", 0, "HOW",
          "stop: list them, and change nothing (default)\n"
@@ -388,7 +388,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"until", 'u', "WHEN", "with --since: up to then; default: now", .text = &c.filter.until},
         {"touching", 0, "TABLE", "only transactions that changed it; repeatable",
          .texts = c.touching, .max = PFS_PG_UNDO_TABLES_MAX},
-        {"making", 0, "SQL", "only those that made this true for a row of that table",
+        {"making", 0, "SQL", "only transactions that made this true for a row of --touching",
          .text = &c.making},
         {"database", 'd', "NAME", "only those in this database", .text = &c.filter.database},
         {"kind", 'k', "KIND,...", "insert, update, delete, truncate, drop, alter and so on",
