@@ -99,7 +99,8 @@ for ((n = 0; (part = (SECONDS - began) / third) < 3; n++)); do
     done
     written[part]=$((written[part] + piece_kib))
     test $((n % 5)) != 0 || measure "$part"
-    sleep 1 # sets the pace
+    # A busy machine catches up: with fewer writes, a third may see none of the largest merges.
+    test $((SECONDS - began)) -gt "$n" || sleep 1
 done
 
 diag "MiB written in each third of $minutes minutes:" \
