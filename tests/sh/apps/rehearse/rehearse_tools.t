@@ -16,13 +16,14 @@ create table orders (id int primary key, total int, note text);
 insert into orders select n, n, nullif(n % 2, 0) from generate_series(1, 100) n;
 SQL
 # Django's next migration drops a column of the content types, which has their own row and ours.
+# That table is Django's own, so the loss doesn't fail the rehearsal.
 PGPORT=$port PGDATABASE=shop quietly "${migrate[@]}" contenttypes 0001 &&
     sql "$port" "insert into django_content_type values (99, 'a', 'b', 'c')" -d shop ||
     bail 'no Django'
 gateway_start --volume "$T/shop" && PAGEFS_TOKEN=$(pagefs token create ci) || bail 'no gateway'
 rehearse() { pagefs db rehearse --max-lock 1h -- "$@"; }
 
-prints 1 'Column name of public.django_content_type is dropped, with 2 values' Django \
+says 'warning: Column name of public.django_content_type is dropped, with 2 values' Django \
     rehearse "${migrate[@]}"
 says 'is scanned.*SET NOT NULL.*NOT VALID.*Held SHARE UPDATE EXCLUSIVE on public.orders' Rails \
     rehearse rake -C "$tools/rails" db:migrate
