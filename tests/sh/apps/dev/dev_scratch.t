@@ -41,6 +41,8 @@ is_running() { [[ $(states) != *T* ]]; }
 # ---- where databases go --------------------------------------------------------------------------
 
 hold
+# A run keeps no history, but the checks below read past states of this one.
+quietly me pagefs retention --branch "${name/\//%2F}" --time 1h || bail 'no history'
 create tests
 ok 'a new database is in memory' is_below tests /dev/shm
 ok 'an earlier one stays in the volume' is_below "${url##*/}" "$data"
@@ -182,7 +184,7 @@ me rm "$data/base/$oid/huge"
 is_complete_or_warns() {
     run psql_at "$1" tests -c "$rows" -c "select count(pg_relation_filepath(oid)) > 0 from pg_class
         where relkind = 'r' and (pg_stat_file(pg_relation_filepath(oid))).size >= 0"
-    [[ $out = $'400\nt' || $err = *'may lack databases'* ]]
+    [[ $out = $'400\nt' || $err = *'may lack databases'* ]] || { echo "$out$err" && false; }
 }
 quietly me pagefs branch create captured --from "$name"
 from=$(me pagefs branch list -j | jq -r '.branches[] | select(.name == "captured").fork')
