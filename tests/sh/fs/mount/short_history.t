@@ -116,8 +116,13 @@ for ((i = 0; i < 80; i++)); do
 done
 sum=$(md5sum <"$main/kept")
 rm "$main/removed"
-ok 'gc works on a volume that is larger than the disk' quietly pagefs gc --now
-ok '... and leaves little more than the files' test "$(du -sm "$T/store" | cut -f1)" -lt 180
+# The kernel reports a close in the background, and a removed file stays until then.
+all_closed() { pagefs status -j | jq -e 'all(.branches[].tree.open_handles; . == 0)'; }
+wait_for 60 all_closed || bail 'a file stays open'
+says reclaimed 'gc works on a volume that is larger than the disk' pagefs gc --now
+collected=$out
+ok '... and leaves little more than the files' test "$(du -sm "$T/store" | cut -f1)" -lt 180 ||
+    diag "$collected"
 is "$(md5sum <"$main/kept")" "$sum" '... which are the same'
 restores() {
     for ((i = 0; i < 24; i++)); do
