@@ -5,8 +5,10 @@
 #     large/, large_store/  a catalog of over 256 entries, which is a chain of changes; since 0.3
 #     prefix/, safekeeper/  two volumes and a deleted one, after a pageserver's crash; since 0.3
 #     source/, backup/      a volume, and its backup with two generations; since 0.5
-#     kept/                 a branch whose merges have kept layers, in manifest 5; since 0.8
-#     pruned/               a deleted branch with a closed fork, in manifest 4; since 0.8
+#     kept/                 a branch whose merges have kept layers; since 0.8
+#     pruned/               a deleted branch with a closed fork; since 0.8
+#     tail/                 a store whose last commits are in a tail, after a crash; since 0.9
+#     left/, moved/         a volume's old directory, and the store that it was moved to; since 0.9
 #
 # released_formats.t opens them.
 . "$(dirname "$0")/../../sh/stored.sh"
@@ -18,8 +20,10 @@ mkdir m
 # pages FIRST N: that many pages, all different, which compress well.
 pages() { seq -f '%8191.0f' "$1" $(($1 + $2 - 1)); }
 overwrite() { pages "$3" "$4" | dd of="$1" bs=8k seek="$2" conv=notrunc,fsync status=none; }
-has_manifest() { grep -q "^pagefs-manifest $2 " "$1"/branches/*/manifest; }
-is_pruned() { pagefs gc -V m && has_manifest pruned 4; }
+# has_manifest VOLUME FILTER: jq's filter gives true for the manifest of a branch.
+has_manifest() { tail -qn +2 "$1"/branches/*/manifest | jq -se "any(.[] | $2; .)" >/dev/null; }
+has_kept_layer() { has_manifest kept '.runs[].layers[] | has("from")'; }
+is_pruned() { pagefs gc -V m && has_manifest pruned 'has("closed")'; }
 mount_store() {
     mount.pagefs "file://$T/$1" m -o "local=$T/$1.local,cache_dir=$T/cache,log=$T/$1.log${2+,$2}"
 }
@@ -99,11 +103,11 @@ if is_since 0.8; then
     for ((i = 0; i < 60; i++)); do
         pages $((i * 512)) 512 >>$main/load && overwrite $main/other 0 "$i" 1 || bail 'no load'
         test "$i" != 5 || quietly pagefs snapshot create -V m early
-        ((i < 8)) || ! has_manifest kept 5 || break
+        ((i < 8)) || ! has_kept_layer || break
     done
     record kept every_state m
     umount_vol "$T/m"
-    has_manifest kept 5 || bail 'no layer was kept'
+    has_kept_layer || bail 'no layer was kept'
 
     mkvol pruned && mount_vol "$T/pruned" "$T/m" -o flush_journal=1M &&
         quietly pagefs retention -V m --time 0 && pages 0 400 >$main/table &&
@@ -115,5 +119,22 @@ if is_since 0.8; then
     record pruned every_state m
     umount_vol "$T/m"
     paths+=(kept pruned)
+fi
+
+if is_since 0.9; then
+    mkdir tail moved
+    mkvol "file://$T/tail" && mount_store tail journal_upload_interval=3600 && history 5000 &&
+        quietly pagefs sync -V m || bail 'no volume in a store'
+    for i in 1 2 3; do overwrite $main/table "$i" 500 1 || bail 'no commit'; done
+    record tail every_state m
+    kill9_daemon "$T/tail.local"
+    umount m
+    grep -q '^pagefs-root 3 ' tail/root || bail 'the root has no tail'
+
+    mkvol left && mount_vol "$T/left" "$T/m" && history 6000 || bail 'no volume to move'
+    record moved every_state m
+    umount_vol "$T/m"
+    quietly pagefs move "$T/left" "file://$T/moved" || bail 'no move'
+    paths+=(tail left moved)
 fi
 store formats "${paths[@]}"

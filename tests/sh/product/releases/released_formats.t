@@ -1,8 +1,9 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
-# Encrypted stores, large catalogs, backups, prefixes, kept layers and pruned forks open whole, as
-# releases have stored them (tests/released/make/formats.sh), and can be changed.
+# Encrypted stores, large catalogs, backups, prefixes, kept layers, pruned forks, tails and moved
+# volumes open whole, as releases have stored them (tests/released/make/formats.sh), and can be
+# changed.
 . "$(dirname "$0")/../../stored.sh"
 . "$(dirname "$0")/../../lib.sh"
 cd "$T" || exit
@@ -27,7 +28,7 @@ is_whole() {
 }
 
 for release in $(releases_with formats); do
-    rm -rf large large_store backup restored? prefix kept pruned
+    rm -rf large large_store backup restored? prefix kept pruned tail left moved
     unpack "$release" formats
 
     is_whole 'an encrypted store' encrypted mount_new "file://$T/encrypted" "store_key_file=$T/key"
@@ -42,6 +43,12 @@ for release in $(releases_with formats); do
     done
     test ! -e large_store ||
         is_whole 'a large catalog in a store' large_store mount_new "file://$T/large_store"
+
+    if test -e tail; then
+        is_whole 'a store with a tail' tail mount_new "file://$T/tail" takeover
+        is_whole 'a moved volume' moved mount_new "file://$T/moved"
+        fails 32 "moved to file://$T/moved" '... whose old directory is refused' mount.pagefs left m
+    fi
 
     if test -e backup; then
         for n in 1 2; do
