@@ -23,8 +23,8 @@ for _ in 1 2 3; do quietly ask a 'select pg_switch_wal(); checkpoint'; done
 kill -CONT "$receiver"
 ask a 'create table later as select 1'
 
-# The agent gives up after 30 tries, and makes none while a receiver is connected. On a busy machine,
-# that takes about a minute.
+# The agent gives up after 30 tries, and makes none while a receiver is connected. On a busy
+# machine, that takes about a minute.
 ok 'the host gets current rows again' wait_for 300 holds b 'count(*) = 1 from later'
 ok '... from a new standby' grep "isn't replaying WAL: creating a new one" "$T/b.log"
 done_testing
