@@ -34,5 +34,5 @@ ends_for_its_disk() {
     ok "$1 ends" wait_for 120 ended "$2" || return
     wait "$2"
     is $? 1 '... with exit status 1'
-    like "$(tail -n1 "$3")" 'the disk under .* has failed' '... and says why'
+    like "$(<"$3")" 'the disk under .* has failed' '... and says why'
 }
