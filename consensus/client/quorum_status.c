@@ -95,23 +95,30 @@ static bool lacks_any(const struct pfs_quorum *q, const struct pfs_members *memb
     return count_available(q, members) < members->n;
 }
 
+typedef bool lacks_fn(const struct pfs_quorum *q, const struct pfs_members *members);
+
+/* The set of this configuration for which `lacks` is true; NULL: there is none. */
+static const struct pfs_members *find_in_config(const struct pfs_quorum *q,
+                                                const struct pfs_config *config, lacks_fn *lacks)
+{
+    if (lacks(q, &config->now))
+        return &config->now;
+    return pfs_config_joint(config) && lacks(q, &config->next) ? &config->next : NULL;
+}
+
 /* Find a set of members in use for which `lacks` is true; NULL: there is none. */
-static const struct pfs_members *find_set(const struct pfs_quorum *q,
-                                          bool (*lacks)(const struct pfs_quorum *q,
-                                                        const struct pfs_members *members))
+static const struct pfs_members *find_set(const struct pfs_quorum *q, lacks_fn *lacks)
 {
     bool asked = false;
 
     for (const struct q_branch *b = q->branches; b; b = b->next) {
-        const struct pfs_config *config = &b->p.config;
+        const struct pfs_members *set;
 
-        if (!b->started || b->err || config->generation == 0)
+        if (!b->started || b->err || b->p.config.generation == 0)
             continue;
         asked = true;
-        if (lacks(q, &config->now))
-            return &config->now;
-        if (pfs_config_joint(config) && lacks(q, &config->next))
-            return &config->next;
+        if ((set = find_in_config(q, &b->p.config, lacks)))
+            return set;
     }
     if (!asked && lacks(q, &q->config.members))
         return &q->config.members;
@@ -237,6 +244,10 @@ bool pfs_quorum_is_missing(struct pfs_quorum *q)
 
     pthread_mutex_lock(&q->mu);
     missing = find_set(q, lacks_majority) != NULL;
+    /* Former members that still answer may have referred a barrier to members that are gone. */
+    for (const struct q_learner *l = q->learners; l && !missing; l = l->next)
+        missing = l->started && l->asks && l->core.config.generation != 0 &&
+                  find_in_config(q, &l->core.config, lacks_majority) != NULL;
     pthread_mutex_unlock(&q->mu);
     return missing;
 }
