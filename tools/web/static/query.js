@@ -13,7 +13,6 @@ const CONTENTS = `select 'current', current_database()::text union all
 
 const form = $('#query form').elements;
 let checkedOut = ''; // in a project: the name of git's database
-let listed = ''; // the state whose tables are shown
 
 // The operation and fields for what the form names. The checked-out database is asked as the application's role.
 function chosenState() {
@@ -57,29 +56,22 @@ const contents = latest(({rows, more}) => {
   const named = (kind) => rows.filter((row) => row[0] === kind).map((row) => row[1]);
   const open = (name) => () => {
     form.sql.value = `select * from ${name} limit 100`;
-    run();
+    run(false);
   };
   setDatabases(named('database'), named('current')[0]);
   $('#tables').replaceChildren(...named('table').map((name) => button(name, open(name))),
     more ? 'and more' : named('table').length ? '' : 'No tables.');
 }, (message) => {
-  listed = '';
   form.target.prepend(...form.target.options[0]?.value === '' ? [] : [new Option('(default)', '')]);
   $('#tables').replaceChildren(html('span', {class: 'bad'}, message));
 });
 
-// Listing the tables may take a temporary server, so they are listed again only for another state, or on request.
-function listTables([operation, fields], again) {
-  const state = JSON.stringify([operation, fields]);
-  if (again || state !== listed) contents.ask([operation, fields], CONTENTS);
-  listed = state;
-}
-
-async function run({listAgain = false} = {}) {
+// Listing the tables may take a temporary server, so a click on one doesn't list them again.
+async function run(lists = true) {
   try {
     const state = chosenState(), sql = form.sql.value.trim();
     tell(sql ? 'Running…' : '');
-    listTables(state, listAgain || !sql);
+    if (lists) contents.ask(state, CONTENTS);
     if (sql) await result.ask(state, sql);
   } catch (error) {
     tell(error.message, 'bad');
@@ -93,7 +85,7 @@ export function queryBefore(t) {
   setDatabases([t.database ?? ''], t.database ?? '');
   if (table) form.sql.value = `select * from ${table.map(quoted).join('.')} limit 100`;
   form.sql.focus();
-  run({listAgain: true});
+  run();
 }
 
 // Makes a project's checked-out database the one that is queried unless the form names another state.
@@ -102,7 +94,7 @@ export function queryProject({name, role}) {
   form.sql.placeholder = `A read-only query, as ${role}`;
   form.source.value = form.moment.value = '';
   form.target.replaceChildren();
-  run({listAgain: true});
+  run();
 }
 
 $('#query form').onsubmit = (event) => {
@@ -112,5 +104,5 @@ $('#query form').onsubmit = (event) => {
 form.sql.onkeydown = (event) => {
   if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) run();
 };
-form.target.onchange = $('#tables button').onclick = () => run({listAgain: true});
+form.target.onchange = $('#tables button').onclick = () => run();
 form.moment.oninput = form.source.oninput = () => tell('Run the query to see that state.');
