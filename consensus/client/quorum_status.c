@@ -97,7 +97,8 @@ static bool lacks_any(const struct pfs_quorum *q, const struct pfs_members *memb
 
 typedef bool lacks_fn(const struct pfs_quorum *q, const struct pfs_members *members);
 
-/* The set of this configuration for which `lacks` is true; NULL: there is none. */
+/* A configuration has the current members and, during a change, the next ones. Returns the first of
+ * these two sets for which `lacks` is true, or NULL. */
 static const struct pfs_members *find_in_config(const struct pfs_quorum *q,
                                                 const struct pfs_config *config, lacks_fn *lacks)
 {
@@ -244,7 +245,8 @@ bool pfs_quorum_is_missing(struct pfs_quorum *q)
 
     pthread_mutex_lock(&q->mu);
     missing = find_set(q, lacks_majority) != NULL;
-    /* Former members that still answer may have referred a barrier to members that are gone. */
+    /* A reader that asks what is committed learns the newer members from the safekeepers that it
+     * knows. The known ones may all answer, while the newer ones have been replaced in turn. */
     for (const struct q_learner *l = q->learners; l && !missing; l = l->next)
         missing = l->started && l->asks && l->core.config.generation != 0 &&
                   find_in_config(q, &l->core.config, lacks_majority) != NULL;

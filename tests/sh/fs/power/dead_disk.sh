@@ -34,5 +34,7 @@ ends_for_its_disk() {
     ok "$1 ends" wait_for 120 ended "$2" || return
     wait "$2"
     is $? 1 '... with exit status 1'
-    like "$(<"$3")" 'the disk under .* has failed' '... and says why'
+    # While it ends, a safekeeper may also fail to save its state on that disk.
+    like "$(grep -v "can't save the commit position" "$3" | tail -n1)" \
+        'the disk under .* has failed' '... and says why'
 }
