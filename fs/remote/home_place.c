@@ -27,6 +27,17 @@ bool pfs_home_has_other_volume(const char *dir, const char *uuid)
     return is_other;
 }
 
+int pfs_home_check_volume(const char *dir, const char *uuid, const char *url)
+{
+    if (!pfs_home_has_other_volume(dir, uuid))
+        return 0;
+    return pfs_fail(PFS_EEXIST,
+                    "%s holds this machine's data of another volume, so it can't be used for %s. "
+                    "If you have deleted the other volume, remove that directory. Otherwise check "
+                    "the URL, the endpoint and the account, or mount with another local=DIR",
+                    dir, url);
+}
+
 bool pfs_home_has_safekeepers(const char *dir)
 {
     struct pfs_volume_dir *volume_dir;

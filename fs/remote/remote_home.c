@@ -103,21 +103,25 @@ static int store_new_options(struct pfs_remote *r)
     return err;
 }
 
-int pfs_remote_adopt_place(struct pfs_remote *r)
+/* The same place may have another volume by now, whose generations look like the directory's. */
+static int check_volume(const struct pfs_remote *r)
 {
-    const enum pfs_home_relation relation = pfs_home_relate(&r->home, &r->place);
     /* Such a reader gets a temporary directory, and leaves this one alone. */
     const bool is_unused = r->config.url && r->config.readonly && r->home.settled;
 
-    if (!*r->place.name || (relation == PFS_HOME_UNKNOWN && r->offline))
-        return 0;
-    if (relation == PFS_HOME_ELSEWHERE && !may_change_place(r))
+    return is_unused || r->offline ? 0 : pfs_home_check_volume(r->dir, r->root.uuid, r->home.url);
+}
+
+int pfs_remote_adopt_place(struct pfs_remote *r)
+{
+    const enum pfs_home_relation relation = pfs_home_relate(&r->home, &r->place);
+    int err;
+
+    if (*r->place.name && relation == PFS_HOME_ELSEWHERE && !may_change_place(r))
         return pfs_home_refuse_place(r->dir, &r->home, &r->place);
-    if (relation != PFS_HOME_HERE && !is_unused && pfs_home_has_other_volume(r->dir, r->root.uuid))
-        return pfs_fail(PFS_EEXIST,
-                        "%s holds this machine's data of another volume than the one at %s: "
-                        "correct the endpoint or the account, or use another directory",
-                        r->dir, r->place.name);
+    err = check_volume(r);
+    if (err || !*r->place.name || (relation == PFS_HOME_UNKNOWN && r->offline))
+        return err;
     strcpy(r->home.place, r->place.name);
     r->has_moved = relation == PFS_HOME_ELSEWHERE;
     if (relation != PFS_HOME_ELSEWHERE)

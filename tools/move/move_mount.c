@@ -11,6 +11,7 @@
 #include "base/proc_files.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/client/client.h"
+#include "fs/client/local_dir.h"
 #include "fs/client/mount_launch.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/tls_files.h"
@@ -212,6 +213,25 @@ int move_mount_check_safekeepers(const char *options)
     pfs_tls_files_release(&files);
     pfs_mount_options_release(&opt);
     return err ? pfs_context(err, "the destination couldn't be mounted with its safekeepers") : 0;
+}
+
+int move_mount_check_local_dir(const struct move_place *place, const char *options,
+                               const char *uuid)
+{
+    struct pfs_mount_options opt;
+    struct pfs_local_dir usual;
+    int err;
+
+    if (!place->store || *place->served.s)
+        return 0;
+    pfs_mount_options_init(&opt);
+    err = pfs_mount_options_add(&opt, options, false);
+    if (!err && !opt.local)
+        err = pfs_local_dir_find(place->name.s, place->options, false, &usual);
+    if (!err)
+        err = pfs_home_check_volume(opt.local ? opt.local : usual.dir.s, uuid, place->name.s);
+    pfs_mount_options_release(&opt);
+    return err;
 }
 
 const char *move_mount_operand(const struct move_place *place)

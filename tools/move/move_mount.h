@@ -36,6 +36,11 @@ int move_mount_start(struct move_mount *m, const struct move_place *place, const
 /* Check that all safekeepers answer that these options would add. */
 int move_mount_check_safekeepers(const char *options) PFS_MUST_USE;
 
+/* Check that a mount of the place with these options could use its local directory for the volume
+ * with this uuid. */
+int move_mount_check_local_dir(const struct move_place *place, const char *options,
+                               const char *uuid) PFS_MUST_USE;
+
 /* What a mount of the place has as its first operand. */
 const char *move_mount_operand(const struct move_place *place);
 

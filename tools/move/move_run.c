@@ -328,8 +328,10 @@ static bool replaces_mount(const struct move *m)
 /* Find the options for the destination's mount, and check what can be checked of them. */
 static int plan_mount(const struct move *m, struct pfs_path *options)
 {
-    const int err = move_mount_options(&m->mount, &m->to, false, m->mount_options, options);
+    int err = move_mount_options(&m->mount, &m->to, false, m->mount_options, options);
 
+    if (!err)
+        err = move_mount_check_local_dir(&m->to, options->s, m->from.uuid);
     return err ? err : move_mount_check_safekeepers(options->s);
 }
 

@@ -81,6 +81,14 @@ fails 1 "safekeeper 127.0.0.1:.* doesn't answer" "and a safekeeper that isn't th
     pagefs move "$m" s3://plain/unused --mount-options "safekeepers=127.0.0.1:$(free_port)"
 fails 1 'working directory' 'and a working directory on the mount' \
     env -C "$m" pagefs move . s3://plain/unused
+mkdir "$T/gone" && quietly mkfs.pagefs "file://$T/gone" && mkdir "$T/m2" &&
+    mount.pagefs "file://$T/gone" "$T/m2" -o "branch=main,log=$T/log" &&
+    left=$(readlink "$T/m2/.pagefs/local") && quietly pagefs umount "$T/m2" &&
+    rm -r "$T"/gone/* || bail 'no deleted volume'
+fails 1 "$left holds .* another volume" "and a URL whose deleted volume has left its directory" \
+    pagefs move "$m" "file://$T/gone"
+fails 1 "$left holds .* another volume" '... or such a directory in the options' \
+    pagefs move "$m" s3://plain/unused --mount-options "local=$left"
 not_ok '... nothing was sent' grep PUT.*/unused/ "$store_log"
 outputs '... and the volume has stayed' "$v" mount_of
 

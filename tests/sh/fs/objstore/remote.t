@@ -232,4 +232,21 @@ ok 'the next backup there is of what counts' pagefs backup create "$T/i" "file:/
 umount_vol "$T/m"
 not_ok '... and finds no damage where there is none' grep 'journal here is damaged' "$T/i.log"
 
+# ---- a new volume at the URL of a deleted one ----------------------------------------------------
+
+s=file://$T/reused
+make_anew() { rm -rf "$T/reused" && mkdir "$T/reused" && mkfs.pagefs -q "$s"; }
+make_anew && mount.pagefs "$s" "$T/m" -o "branch=main,log=$T/reused.log" || bail 'no mount'
+left=$(readlink "$T/m/.pagefs/local")
+echo old >"$T/m/file" && sync "$T/m/file"
+kill9_daemon "$left" && umount "$T/m"
+make_anew && on j "$T/m" -o branch=main && echo new >"$T/m/file" && umount_vol "$T/m" ||
+    bail 'no second volume'
+advice="$left holds .* another volume.*remove that directory"
+fails 1 "$advice" "a deleted volume's directory isn't read for the new one" \
+    pagefs cat -V "$s" main:file
+fails 32 "$advice" '... nor mounted' mount.pagefs "$s" "$T/m"
+rm -r "$left"
+outputs '... and the advice helps' new pagefs cat -V "$s" main:file
+
 done_testing
