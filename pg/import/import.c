@@ -172,10 +172,23 @@ static int check_operands(const struct pfs_pg_import *im, const char *original, 
     return 0;
 }
 
+/* Anything else is a URL or a connection string. */
+static bool is_path(const char *original)
+{
+    return access(original, F_OK) == 0 || !strpbrk(original, "=:");
+}
+
+int pfs_pg_import_check_exists(const char *original)
+{
+    if (!is_path(original) || pfs_dump_is_at(original) || access(original, F_OK) == 0)
+        return 0;
+    return pfs_fail_errno(errno, "%s", original);
+}
+
 int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const char *target,
                        const struct pfs_pg_options *o, char **volume)
 {
-    const bool is_dir = access(original, F_OK) == 0 || !strpbrk(original, "=:");
+    const bool is_dir = is_path(original);
     const bool is_dump = pfs_dump_is_at(original);
     int err = is_dump  ? find_dump(original, o, im)
               : is_dir ? find_here(original, o, im)

@@ -73,6 +73,9 @@ struct pfs_pg_import {
     char *physical_slots;
 };
 
+/* Fail if the original is a path at which there is nothing. */
+int pfs_pg_import_check_exists(const char *original) PFS_MUST_USE;
+
 /* Find the original by its directory or a connection string, and the volume, which is created if it
  * doesn't exist. *im must be zeroed, except for the caller's options; release it in any case. The
  * caller frees *volume. */

@@ -12,6 +12,7 @@
 #include "base/beneath.h"
 #include "base/json_fields.h"
 #include "base/notice.h"
+#include "pg/import/import.h"
 
 static const char empty_dump[] = "-- PostgreSQL database dump\n"
                                  "SET client_encoding = 'UTF8';\n"
@@ -295,8 +296,10 @@ static int init(struct dev_call *c, struct cmd_pg_options *o, const char *source
 {
     struct dev_project *p = &c->project;
     struct pfs_dev_metadata before = {0};
-    int err = dev_project_open(p, true);
+    int err = source ? pfs_pg_import_check_exists(source) : 0;
 
+    if (!err)
+        err = dev_project_open(p, true);
     if (!err && !source && dev_options_need_no_load(o) && !dev_is_loading(p))
         err = pfs_dev_metadata_read(dev_root(p, PFS_DEV_IMPORTED).s, &before);
     if (!err)

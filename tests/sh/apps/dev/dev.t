@@ -5,6 +5,8 @@
 developer
 
 fails 1 'pagefs dev init' 'the first step is named' dev url
+fails 1 'shop.dmp: No such file' 'a mistyped file' dev init shop.dmp
+not_ok '... leaves no mount' grep "$T.* fuse.pagefs" /proc/mounts
 chmod 600 "$T/dev/fuse"
 fails 1 'chmod 666 /dev/fuse' 'FUSE is only for root' dev init shop.dump
 chmod 666 "$T/dev/fuse"
