@@ -48,6 +48,10 @@ struct undo_choice {
     struct pfs_xid_set *xids;
     pfs_lsn first, last;          /* of their commits */
     struct pfs_path since, until; /* the points around them */
+    struct {
+        uint64_t xid;
+        pfs_lsn lsn;
+    } last_undo; /* the newest of them that is an undo itself; zeros: none */
     const char *with[PFS_PG_UNDO_TABLES_MAX + 1], *except[PFS_PG_UNDO_TABLES_MAX + 1];
     bool one_by_one;
     size_t n_turns;
@@ -93,6 +97,10 @@ static int on_transaction(void *ctx, json_t *t)
     if (lsn > c->last) {
         c->last = lsn;
         c->until = pfs_path("%s", pfs_json_string(t, "after"));
+    }
+    if (pfs_json_uint(t, "undoes") && lsn > c->last_undo.lsn) {
+        c->last_undo.xid = xid;
+        c->last_undo.lsn = lsn;
     }
     json_decref(t);
     return err ? err : add_xid(c, xid, lsn);
@@ -228,16 +236,29 @@ static int adjust(struct pfs_pg_undo *u, struct undo_choice *c)
 
 /* --- the command ------------------------------------------------------------------------------ */
 
+static bool has_begun(const json_t *result)
+{
+    return pfs_json_uint(result, "batches") || json_is_null(json_object_get(result, "applied"));
+}
+
+static void print_earlier_undo(FILE *to, const json_t *result, const struct undo_choice *c)
+{
+    const uint64_t xid = c->last_undo.xid;
+
+    if (xid && c->last_undo.lsn < c->last && !has_begun(result))
+        fprintf(to,
+                "Transaction %" PRIu64
+                " is an earlier undo. To choose only later ones, use --since xid:%" PRIu64 "\n",
+                xid, xid);
+}
+
 /* Times may mean other transactions when the command is repeated, such as the undo's own. */
 static void print_way_out(FILE *to, const json_t *result, const struct undo_choice *c)
 {
-    const bool has_begun =
-        pfs_json_uint(result, "batches") || json_is_null(json_object_get(result, "applied"));
-
-    if (has_begun && c->first)
+    if (has_begun(result) && c->first)
         fprintf(to, "To continue, repeat the command with --since %s --until %s\n",
                 pfs_shell_word(c->since.s).s, pfs_shell_word(c->until.s).s);
-    else if (has_begun)
+    else if (has_begun(result))
         fputs("To continue, repeat the command.\n", to);
 }
 
@@ -259,6 +280,7 @@ static int print_refusal(const struct pfs_pg_undo *u, const struct undo_choice *
     if (c->one_by_one)
         fprintf(f, "Stopped at transaction %" PRIu64 "; older ones weren't tried.\n",
                 c->line.last_xid);
+    print_earlier_undo(f, result, c);
     print_way_out(f, result, c);
     cmd_undo_advise(f, &c->line, u, result);
     const int err = fclose(f) ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;

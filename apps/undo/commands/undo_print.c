@@ -224,9 +224,8 @@ static void print_related(struct undo_screen *screen, const struct pfs_pg_undo *
             "belong to it.");
     else if (json_is_object(related) && !screen && json_array_size(gaps) == 0)
         say(screen, "",
-            "No other transaction, from 2 seconds before the mistake on, was found to write the "
-            "same "
-            "keys.");
+            "No other transaction was found that has written rows with the same keys, since 2 "
+            "seconds before the mistake.");
     for (size_t i = 0; (r = json_array_get(tables, i)); i++) {
         const uint64_t n = pfs_json_uint(r, "transactions");
 

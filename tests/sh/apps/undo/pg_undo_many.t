@@ -28,6 +28,11 @@ ok '... and another condition the rest' "${job[@]}" --apply --where 'orders.shop
 as_if_spared '... as the work in between has left them' \
     'select md5(o::text) from orders o order by id'
 fails 1 'already taken back' '... but only once' "${job[@]}" --dry-run
+both "update orders set kind = 'later' where id = 1"
+undo_since() { pagefs undo --since "$1" -d postgres -t orders --dry-run; }
+advice=$(undo_since "before-xid:$first" 2>&1 | grep 'earlier undo')
+says 'orders +0 +1 +0' '... and the advice chooses only what has followed the undo' \
+    undo_since "${advice##* }"
 fails 2 'not both' "numbers and filters don't mix" "${job[@]}" "$first"
 fails 1 '999999 has no commit' 'an unknown number is named' pagefs undo "$first" 999999
 
