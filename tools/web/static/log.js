@@ -39,8 +39,10 @@ export const marks = (branch, x) => (branch === log.branch ? log.transactions : 
 
 function transactionRow(t) {
   const {branch} = log, {command, obstacle} = wayBack(branch, t);
+  // The command stays, since that undo may have been limited to some tables or rows.
+  const undo = log.transactions.findLast((other) => other.undoes === t.xid);
   return row(`${branch} ${t.xid}`, cell('', `${t.xid}`), cell('date', date(t.time_ns)), cell('', t.database ?? ''),
-    cell(`what ${color(t, '')}`, deeds(t)),
+    cell(`what ${color(t, '')}`, deeds(t) + (undo ? `; its undo is ${undo.xid}` : '')),
     command ? cell('command', copyable(`Command that undoes ${t.xid}`, command)) : cell('command notes', obstacle),
     cell('actions', button(me.rows ? 'Show rows' : 'Details', () => openTransaction(branch, t)),
       ...me.rows ? [button('Query before', () => queryBefore(t), !t.before)] : [],

@@ -105,4 +105,8 @@ form.sql.onkeydown = (event) => {
   if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) run();
 };
 form.target.onchange = $('#tables button').onclick = () => run();
-form.moment.oninput = form.source.oninput = () => tell('Run the query to see that state.');
+form.source.oninput = () => tell('Run the query to see that state.');
+form.moment.oninput = () => { // A time replaces the transaction that "Query before" has filled in.
+  form.source.value = form.source.value.replace(/@before-xid:\d+$/, '');
+  form.source.oninput();
+};

@@ -47,6 +47,10 @@ page see '#result' '^count.2000$'
 page count '#branches tr' 1 # temporary copies aren't listed
 page shot "$shots/web-query.png"
 narrow query
+page type '[name=moment]' "$before"
+ask "$count"
+page see '#result' '^count.2000$' # the time has replaced the transaction
+page type '[name=moment]' ''
 page type '[name=source]' ''
 ask "$count"
 page see '#result' '^count.0$'
@@ -85,6 +89,7 @@ sql "$port" 'refresh materialized view total'
 page press '#reread'
 page see '#transactions' 'REWRITE MATERIALIZED VIEW public.total None: '
 page see '#transactions .s2' "^Undo of $xid: 2,000 inserted"
+page see '#transactions .bad' '2,000 deleted .*; its undo is [0-9]+$'
 page see '#transactions' 'CREATE DATABASE shop None: '
 says "\(the undo of $xid\)" 'pg log marks the undo, too' pagefs pg log --min-rows 1
 
