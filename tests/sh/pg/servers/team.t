@@ -120,8 +120,11 @@ quietly pagefs settings max_branches=0
 own=$(json_of '[.sizes[].unique_bytes] | add' pagefs tree)
 quietly pagefs settings quota_bytes=$((own + (4 << 20)))
 more=$M/.pagefs/branches/more
-head -c 8M /dev/urandom >"$more/data" 2>"$T/.err"
-is_over() { pagefs branch list | grep 'more .*OVER QUOTA'; }
+# Near its quota, the volume frees garbage and old history, so one write may not be enough.
+is_over() {
+    head -c 8M /dev/urandom >>"$more/data" 2>"$T/.err"
+    pagefs branch list | grep 'more .*OVER QUOTA'
+}
 ok "she uses up the volume's quota" wait_for 60 is_over
 ok '... and the default branch is still written' cp "$M/PG_VERSION" "$M/file"
 rm "$more/recovery.signal" && quietly ann branch restore more --to more --discard
