@@ -422,6 +422,7 @@ start() {
 
 stop() {
     test "$(id -u)" = 0 || die "unmounting takes root: sudo make quickstart-stop"
+    test -e "$top" || { say "No quickstart is running." && return; }
     test -e "$marker" || ! rmdir "$top" 2>/dev/null || return 0 # it had only just begun
     test -e "$marker" || die "there is no quickstart in $top"
     step "Ending the quickstart in $top"

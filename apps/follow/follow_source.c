@@ -193,7 +193,7 @@ static void announce(const struct pfs_follow *f, const struct pfs_pg_session *s)
             "on the source: while the slot exists, WAL is written as with wal_level = logical");
     if (!may_keep_slot(f, s))
         pfs_notice(
-            "on the source: only a temporary replication slot, which can't fill its disk. After an "
+            "on the source: a temporary replication slot, which can't fill its disk. After an "
             "outage, the follower may have to copy the source again. For a permanent "
             "slot, " LIMIT_ADVICE);
     else if (strcmp(fact(s, SLOT_LIMIT), "-1") == 0)

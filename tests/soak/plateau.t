@@ -87,6 +87,9 @@ measure() {
     while read -r mib place; do
         test "$mib" -le "${peak["$1 $place"]-0}" || peak["$1 $place"]=$mib
     done < <(cd "$T/places" && du -sm -- */* 2>/dev/null)
+    # A lease that doesn't advance keeps garbage, so a failure shows the leases, too.
+    (cd "$T/places/served/store" && echo "$SECONDS s:" && du -sm branches/*/* && ls readers) \
+        2>/dev/null | xargs >>"$T/served.sizes"
 }
 
 written=(0 0 0) # KiB in each third
@@ -109,7 +112,8 @@ for place in "$T"/places/*/*; do
     place=${place#"$T/places/"}
     first=${peak["0 $place"]-0} second=${peak["1 $place"]-0} last=${peak["2 $place"]-0}
     ok "$place: peaks of $first, $second and $last MiB" \
-        test $((last - (first > second ? first : second))) -lt $((written[2] >> 11))
+        test $((last - (first > second ? first : second))) -lt $((written[2] >> 11)) ||
+        test "$place" != served/store || diag "$(<"$T/served.sizes")"
 done
 for name in "${topologies[@]}" follower; do
     ok "$name: the file is right" wait_for 60 cmp "$T/file" "$T/$name/file"

@@ -35,6 +35,7 @@ ok 'begun again after a reboot, and stopped' is_removed
 
 mkdir "$dir"
 ok 'stopped when it has only made its directory' is_removed
+ok 'stopped twice' is_removed
 
 mkdir "$dir" && touch "$dir/other"
 fails 1 'no quickstart' "a directory of somebody else's is refused" "$quickstart" stop

@@ -26,6 +26,8 @@ as_developer() { paste_block "$1" me env -u PGUSER; }
 
 as_root 1
 like "$out" 'UPDATE 20000.* 99' '... the copy has the state before the mistake'
+run bash -c "$(examples README.md 1)" </dev/null
+like "$out" 'UPDATE 20000.* max ' 'pasted twice, it still starts the copy'
 as_root 2
 like "$out" ' 20000' '... the server runs again'
 says file:///srv/bucket '... on the bucket' findmnt -no SOURCE /srv/fs
@@ -42,6 +44,6 @@ outputs '... the mistake is undone' "$total" at "$url" 'select sum(total) from o
 as_root 6
 like "$out" 'DROP TABLE.* 20000.*Backed up' '... the follower has the past, and a backup'
 as_root 7
-outputs '... and nothing is left' '' ls -A /srv
+outputs '... and nothing is left' '' find /srv /var/lib/pagefs -mindepth 1 -maxdepth 1
 outputs 'there is no further example' '' examples README.md 8
 done_testing
