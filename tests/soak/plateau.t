@@ -57,7 +57,8 @@ served() {
         at=127.0.0.1:$(free_port)
         all+=+$at
         mkdir "$1/$role"
-        spawn pagefs-pageserver "file://$1/store" --listen "$at" \
+        # Merges have the lowest priority in their session, where other tests would starve them.
+        spawn setsid pagefs-pageserver "file://$1/store" --listen "$at" \
             -o "standby,$(local_to "$1/$role"),$keepers$more"
         # A standby also begins anew when its files outgrow its cache, which would hide a lease that
         # never advances. So its cache is large, and isn't measured while it fills.
@@ -87,9 +88,6 @@ measure() {
     while read -r mib place; do
         test "$mib" -le "${peak["$1 $place"]-0}" || peak["$1 $place"]=$mib
     done < <(cd "$T/places" && du -sm -- */* 2>/dev/null)
-    # A lease that doesn't advance keeps garbage, so a failure shows the leases, too.
-    (cd "$T/places/served/store" && echo "$SECONDS s:" && du -sm branches/*/* && ls readers) \
-        2>/dev/null | xargs >>"$T/served.sizes"
 }
 
 written=(0 0 0) # KiB in each third
@@ -112,8 +110,7 @@ for place in "$T"/places/*/*; do
     place=${place#"$T/places/"}
     first=${peak["0 $place"]-0} second=${peak["1 $place"]-0} last=${peak["2 $place"]-0}
     ok "$place: peaks of $first, $second and $last MiB" \
-        test $((last - (first > second ? first : second))) -lt $((written[2] >> 11)) ||
-        test "$place" != served/store || diag "$(<"$T/served.sizes")"
+        test $((last - (first > second ? first : second))) -lt $((written[2] >> 11))
 done
 for name in "${topologies[@]}" follower; do
     ok "$name: the file is right" wait_for 60 cmp "$T/file" "$T/$name/file"
