@@ -9,6 +9,7 @@
 
 #include "base/json_fields.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/owner_path.h"
 #include "pg/cluster/unlogged.h"
 #include "pg/config/cluster_config.h"
 #include "pg/instance/disarm.h"
@@ -166,9 +167,11 @@ int pfs_pg_outside_start_prepare(const char *data, pid_t server)
 {
     struct outside_start s = {0};
     struct pfs_pg_server running;
+    bool has_moved;
     int lock, err;
 
-    if ((err = pfs_pg_cluster_find(data, "", &s.cluster)) ||
+    if ((err = pfs_pg_owner_path_open(data, &has_moved)) ||
+        (err = pfs_pg_cluster_find(data, "", &s.cluster)) ||
         (err = pfs_pg_data_flags(data, &s.flags)))
         return err;
     if ((lock = open(data, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0)
@@ -178,7 +181,8 @@ int pfs_pg_outside_start_prepare(const char *data, pid_t server)
     if (flock(lock, LOCK_EX | LOCK_NB) != 0)
         err = pfs_fail(PFS_EBUSY, "another command is starting this server");
     if (!err && !(err = pfs_pg_server_inspect(data, &running)) && !running.pid) {
-        find_programs(&s, server);
+        /* Its programs must not run where more is open to them than usually. */
+        find_programs(&s, has_moved ? 0 : server);
         err = prepare(&s);
     }
     pfs_pg_settings_release(&s.server.settings);

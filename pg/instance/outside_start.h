@@ -10,7 +10,8 @@
 /* Disarm or rearm the cluster in `data` (disarm.h). server: the starting process, whose programs
  * and settings are used; 0 if it is in a container. If a copy can't be disarmed, its role block
  * gets the reason, which Postgres then prints. Nothing is done while a server runs there, or a
- * command of pagefs is starting one. */
+ * command of pagefs is starting one. This process may get another mount namespace
+ * (pg/cluster/owner_path.h). */
 int pfs_pg_outside_start_prepare(const char *data, pid_t server) PFS_MUST_USE;
 
 #endif

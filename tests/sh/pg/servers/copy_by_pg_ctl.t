@@ -129,5 +129,18 @@ like "$code $out" '^1 .*pagefs has not prepared this copy' \
 exec {lock}<&-
 start
 outputs '... until it can' '' harm "$second"
-pg_stop "$data" immediate && pg_stop "$T/pub" immediate
+pg_stop "$data" immediate
+
+# ---- a mount below a directory that only root may enter, as the kubelet's are --------------------
+
+branch enclosed --from without-foreign
+umount_vol "$m" && mkdir -m 700 "$T/kubelet" && mkdir -p "$T/kubelet/pods/m" "$T/bound" &&
+    mount_vol "$T/v" "$T/kubelet/pods/m" -o branch=enclosed &&
+    mount --bind "$T/kubelet/pods/m" "$T/bound" || bail 'no bind mount'
+ok "a pod starts a copy, though its user can't reach the mount's own path" \
+    in_pod "$T/bound/data" "$second" || bail "$(pod_log)"
+outputs '... which is disarmed' '' harm "$second"
+stop_pod && umount "$T/bound"
+is "$(stat -c %a "$T/kubelet")" 700 '... and the directory stays closed'
+pg_stop "$T/pub" immediate
 done_testing
