@@ -67,8 +67,10 @@ step_mounts_pod() {
 }
 
 # One of the two is the volume's owner. Each time, Postgres has to read and write new pages.
+# A mount leaves a silent pageserver alone for 10 s, so reads may wait that long for the first again.
 step_pageserver() {
     local n
+    local -x PGCONNECT_TIMEOUT=$patience
     before_fault
     for n in 0 1; do
         kill_pods "pagefs-pageserver-$n"
