@@ -67,7 +67,7 @@ step_mounts_pod() {
 }
 
 # One of the two is the volume's owner. Each time, Postgres has to read and write new pages.
-# A mount leaves a silent pageserver alone for 10 s, so reads may wait that long for the first again.
+# A mount leaves a silent pageserver alone for 10 s, so reads may pause for that long.
 step_pageserver() {
     local n
     local -x PGCONNECT_TIMEOUT=$patience
