@@ -103,7 +103,8 @@ static int store_new_options(struct pfs_remote *r)
     return err;
 }
 
-/* The same place may have another volume by now, whose generations look like the directory's. */
+/* Refuse a local directory that belongs to another volume than the store's. If a volume was deleted
+ * and a new one made at its URL, their writer generations may be equal, so only the uuid tells. */
 static int check_volume(const struct pfs_remote *r)
 {
     /* Such a reader gets a temporary directory, and leaves this one alone. */

@@ -10,7 +10,8 @@
 #include "base/detached_mount.h"
 #include "pg/cluster/owner.h"
 
-/* The length of the first directory above `root` that the owner may not enter; 0: there is none. */
+/* Find the topmost directory above `root` that the cluster's owner may not enter. Returns the length
+ * of its path, which is a prefix of `root`, or 0 if the owner may enter all of them. */
 static size_t find_closed(const struct pfs_pg_cluster *owner, const char *root)
 {
     size_t len = 0;
@@ -24,7 +25,7 @@ static size_t find_closed(const struct pfs_pg_cluster *owner, const char *root)
     return len;
 }
 
-/* Make the directories of `root` that follow its first `len` bytes. */
+/* Like `mkdir -p root`, where the first `len` bytes of `root` name a directory that exists. */
 static bool make_dirs(const char *root, size_t len)
 {
     const mode_t mask = umask(0);
@@ -38,6 +39,7 @@ static bool make_dirs(const char *root, size_t len)
     return is_made;
 }
 
+/* In a new mount namespace, replace the closed directory by an open one that leads only to `root`. */
 static int cover(const char *root, size_t closed_len)
 {
     const struct pfs_path closed = pfs_path("%.*s", (int)closed_len, root);

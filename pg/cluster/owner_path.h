@@ -10,7 +10,7 @@
 
 /* If a directory above the branch is closed to the owner of `data`, move this process to a mount
  * namespace in which that directory is open and leads to nothing but the branch. *has_moved says
- * whether that was needed. Threads: only in a process that has one. */
+ * whether that was needed. Threads: the process must be single-threaded. */
 int pfs_pg_owner_path_open(const char *data, bool *has_moved) PFS_MUST_USE;
 
 #endif

@@ -172,7 +172,7 @@ static int check_operands(const struct pfs_pg_import *im, const char *original, 
     return 0;
 }
 
-/* Anything else is a URL or a connection string. */
+/* Whether the source of an import is a path, and not a URL or a connection string. */
 static bool is_path(const char *original)
 {
     return access(original, F_OK) == 0 || !strpbrk(original, "=:");

@@ -73,7 +73,8 @@ struct pfs_pg_import {
     char *physical_slots;
 };
 
-/* Fail if the original is a path at which there is nothing. */
+/* Fail if `original`, the source of an import, is the path of a missing file or directory. URLs and
+ * connection strings aren't checked. */
 int pfs_pg_import_check_exists(const char *original) PFS_MUST_USE;
 
 /* Find the original by its directory or a connection string, and the volume, which is created if it

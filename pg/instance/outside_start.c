@@ -181,7 +181,8 @@ int pfs_pg_outside_start_prepare(const char *data, pid_t server)
     if (flock(lock, LOCK_EX | LOCK_NB) != 0)
         err = pfs_fail(PFS_EBUSY, "another command is starting this server");
     if (!err && !(err = pfs_pg_server_inspect(data, &running)) && !running.pid) {
-        /* Its programs must not run where more is open to them than usually. */
+        /* The new mount namespace lets the owner reach the whole branch, so the server's programs,
+         * which the owner chooses, must not run in it. */
         find_programs(&s, has_moved ? 0 : server);
         err = prepare(&s);
     }

@@ -70,7 +70,7 @@ step_mounts_pod() {
 # A mount leaves a silent pageserver alone for 10 s, so reads may pause for that long.
 step_pageserver() {
     local n
-    local -x PGCONNECT_TIMEOUT=$patience
+    local -x PGCONNECT_TIMEOUT=15
     before_fault
     for n in 0 1; do
         kill_pods "pagefs-pageserver-$n"

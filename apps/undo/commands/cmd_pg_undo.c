@@ -48,10 +48,11 @@ struct undo_choice {
     struct pfs_xid_set *xids;
     pfs_lsn first, last;          /* of their commits */
     struct pfs_path since, until; /* the points around them */
+    /* The newest chosen transaction that was made by an earlier undo; zeros if there is none. */
     struct {
         uint64_t xid;
         pfs_lsn lsn;
-    } last_undo; /* the newest of them that is an undo itself; zeros: none */
+    } last_undo;
     const char *with[PFS_PG_UNDO_TABLES_MAX + 1], *except[PFS_PG_UNDO_TABLES_MAX + 1];
     bool one_by_one;
     size_t n_turns;
