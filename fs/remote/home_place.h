@@ -18,8 +18,8 @@ enum pfs_home_relation pfs_home_relate(const struct pfs_home *home,
 /* Whether the directory has the files of another volume than the one with this uuid. */
 bool pfs_home_has_other_volume(const char *dir, const char *uuid);
 
-/* Fail with PFS_EEXIST if the directory has the files of another volume than the one with this uuid.
- * `url`, the location of the wanted volume, is only for the message. */
+/* Fail with PFS_EEXIST if the directory has the files of another volume than the one with this
+ * uuid. `url`, the location of the wanted volume, is only for the message. */
 int pfs_home_check_volume(const char *dir, const char *uuid, const char *url) PFS_MUST_USE;
 
 /* Whether the directory's volume has safekeepers. False also if that can't be read. */

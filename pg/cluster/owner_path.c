@@ -10,8 +10,8 @@
 #include "base/detached_mount.h"
 #include "pg/cluster/owner.h"
 
-/* Find the topmost directory above `root` that the cluster's owner may not enter. Returns the length
- * of its path, which is a prefix of `root`, or 0 if the owner may enter all of them. */
+/* Find the topmost directory above `root` that the cluster's owner may not enter. Returns the
+ * length of its path, which is a prefix of `root`, or 0 if the owner may enter all of them. */
 static size_t find_closed(const struct pfs_pg_cluster *owner, const char *root)
 {
     size_t len = 0;
@@ -39,7 +39,7 @@ static bool make_dirs(const char *root, size_t len)
     return is_made;
 }
 
-/* In a new mount namespace, replace the closed directory by an open one that leads only to `root`. */
+/* In a new mount namespace, cover the closed directory with one that leads only to `root`. */
 static int cover(const char *root, size_t closed_len)
 {
     const struct pfs_path closed = pfs_path("%.*s", (int)closed_len, root);
