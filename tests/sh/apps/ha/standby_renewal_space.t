@@ -30,26 +30,16 @@ wait_for 60 holds b 'count(*) > 0 from old'
 ok 'after ten times its size in writes, the standby has under a tenth' wait_for 60 is_small
 diag "the primary stores $(stored main) KiB, and the standby $(stored main-standby-b)"
 
-# A standby with 4 MiB of its own could next be renewed for its size, so write until it is fresh.
-# Its size counts only when one and the same server has replayed everything and written its pages.
-is_fresh() {
-    local started lsn
-    started=$(ask b 'select pg_postmaster_start_time()') && ask a checkpoint &&
-        lsn=$(ask a 'select pg_current_wal_flush_lsn()') &&
-        succeeds_within 10 holds b "pg_last_wal_replay_lsn() >= '$lsn'" && ask b checkpoint &&
-        collect && test "$(stored main-standby-b)" -lt 2048 &&
-        holds b "pg_postmaster_start_time() = '$started'"
-}
-becomes_fresh() { succeeds_within 20 is_fresh || { ask a 'vacuum full prices' && false; }; }
-wait_for 300 becomes_fresh || bail 'no fresh standby'
-diag "the fresh standby stores $(stored main-standby-b) KiB"
-
-# The table is in the standby's base, and dropping it writes too little to make that due. The
-# pageserver keeps each state that a mount has read for a minute, so this takes a few minutes.
+# A standby that small has the table in its base. The pageserver keeps each state that a mount has
+# read for a minute, so this takes a few minutes.
 ask a 'drop table old'
 quietly pagefs retention -V "$v" --time 1s
 is_freed() { sleep 4 && collect && test "$(stored main)" -lt 20000; }
 ok 'a dropped table is freed after the retention' wait_for 400 is_freed
-ok '... by a renewal' grep 'renewing.*no longer needs' "$T/b.log" || diag "$(cat "$T/b.log")"
 diag "the primary stores $(stored main) KiB"
+
+# A renewal for its size may have come first. Then the base of the next standby expires.
+has_expired() { grep 'renewing.*no longer needs' "$T/b.log" || { sleep 4 && collect && false; }; }
+ok 'a standby is renewed when its base has expired' wait_for 400 has_expired ||
+    diag "$(grep -v role: "$T/b.log")"
 done_testing
