@@ -119,7 +119,8 @@ static void test_lost_pages__background_merges_wait_for_a_repair(void **state)
         assert_int_equal(merge_due(p), repaired ? 0 : PFS_ECORRUPT);
         assert_int_equal(p->store->n_runs, repaired ? 2 : 5);
         assert_int_equal(p->store->damage.to == 0, repaired);
-        *flipped ^= (unsigned char)!repaired; /* a repair still works */
+        if (!repaired) /* a repair still works */
+            *flipped ^= 1;
         assert_int_equal(past_unreadable(p, &p->pinned), 0);
         past_end(p);
     }
