@@ -37,8 +37,9 @@ PAGEFS_FAILPOINT=renewal-named pagefs pg renew main-replica --end-idle-sessions 
 quietly start
 outputs '... and after a renewal that was killed' "7MB|20|$odd" settings
 
-quietly pagefs pg stop main && quietly pagefs pg start main -p "$first" --set max_connections=40
-stop && quietly start
+# The replica is stopped first: on Postgres 13, it would end by itself when it replays the change.
+stop && quietly pagefs pg stop main &&
+    quietly pagefs pg start main -p "$first" --set max_connections=40 && quietly start
 outputs "a recorded limit rises with the primary's" "7MB|40|$odd" settings
 
 stop
