@@ -20,7 +20,7 @@ import changes
 from suites import TOP, list_suites, output
 
 STATE = TOP / "build/release"
-LAST_RELEASE = "26b27e9"
+LAST_RELEASE = "7508505"
 USUAL_POSTGRES = "15"  # as in .ci/run
 # Variables that would make a target run only some of its tests, or in another way.
 NARROWING = ("TESTS", "TIER", "STEPS", "GOALS", "ONLY", "SEED", "SAN", "PGBIN", "POINTS", "STARTS",

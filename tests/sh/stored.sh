@@ -56,7 +56,7 @@ fix_surroundings() {
 # is_since VERSION: the release that stores is this one, or a later one.
 is_since() {
     local -A versions=([1]=0.1 [70751f9]=0.2 [e3da713]=0.3 [f3e32df]=0.4 [4582538]=0.5
-        [005550c]=0.6 [d15eff9]=0.7 [26b27e9]=0.8)
+        [005550c]=0.6 [d15eff9]=0.7 [26b27e9]=0.8 [7508505]=0.9)
     printf '%s\n' "$1" "${versions[$RELEASE]-999}" | sort -CV
 }
 

@@ -28,7 +28,7 @@ same() {
 # Prints the lines of interface.txt that today's programs lack, and "mount OPTION" likewise.
 missing_names() {
     local option said
-    mkdir "$T/last" && tar --zstd -xf "$released/26b27e9/stored.tar.zst" -C "$T/last" directory
+    mkdir "$T/last" && tar --zstd -xf "$released/7508505/stored.tar.zst" -C "$T/last" directory
     grep -vxFf <(commands && json_fields "$T/last/directory") "$released/interface.txt"
     while read -r option; do
         said=$(mount.pagefs "$T/none" "$T/nowhere" -o "$option" 2>&1)

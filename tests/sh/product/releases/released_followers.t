@@ -43,12 +43,14 @@ fails 1 'obstacle .definitions.: the order .* public.outbox' \
     '... a cut-over names XIDs that would go backwards' cutover --no-rehearsal
 leave && pg_stop "$prod"
 
-begin 26b27e9
-goes_on 'a logical follower of 0.8'
-ok '... and can take back earlier changes' \
-    pagefs undo "$(<"$T/expected/xid")" -t item --counter item.stock --dry-run
-leave
-use standby
-goes_on 'a streaming follower of 0.8' standby_
-leave && pg_stop "$prod"
+for release in 26b27e9 7508505; do
+    begin $release
+    goes_on "$release: a logical follower"
+    ok '... and can take back earlier changes' \
+        pagefs undo "$(<"$T/expected/xid")" -t item --counter item.stock --dry-run
+    leave
+    use standby
+    goes_on "$release: a streaming follower" standby_
+    leave && pg_stop "$prod"
+done
 done_testing

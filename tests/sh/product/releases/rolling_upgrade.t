@@ -1,15 +1,15 @@
 #!/bin/bash
 # tier: full
-# before: tests/released/build.sh 26b27e9
-# A cluster of the last release is upgraded piece by piece, as the guide says, while a program
-# writes and syncs. Before and afterwards, a mount of the other version joins.
+# before: tests/released/build.sh 7508505
+# A cluster of a release, by default the last one, is upgraded piece by piece, as the guide says,
+# while a program writes and syncs. Before and afterwards, a mount of the other version joins.
 . "$(dirname "$0")/../../lib.sh"
 . "$(dirname "$0")/../../quorum.sh"
 . "$(dirname "$0")/../../served.sh"
 need_mounts
 need jq make gcc
 
-commit=26b27e9
+commit=${RELEASED_COMMIT:-7508505}
 old=$("$top/tests/released/build.sh" "$commit" 2>"$T/build.log")
 case $? in
 0) ;;
