@@ -13,7 +13,7 @@ set_source "synchronous_standby_names = '*'"
 fails 1 'commits would wait' "it doesn't become a synchronous standby" follow "$url"
 outputs '... and leaves nothing behind' '' find "$T" -maxdepth 1 -name m -o -name 'm.*'
 set_source "synchronous_standby_names = ''"
-tells 0 'follows 127.*only a temporary' 'it follows' follow "$url" || bail "$err"
+tells 0 'follows 127.*a temporary replication slot' 'it follows' follow "$url" || bail "$err"
 ok "... without a slot that could fill the source's disk" slots 0
 ok '... and keeps the password to itself' keeps_secret
 set_source "max_slot_wal_keep_size = '200MB'"
