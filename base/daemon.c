@@ -116,15 +116,16 @@ int pfs_daemon_start(struct pfs_daemon *d, int log_fd, int keep_fd)
 void pfs_daemon_tell(const char *fmt, ...)
 {
     const int fd = user_fd;
+    char text[PATH_MAX];
     va_list ap;
 
     if (fd < 0)
         return;
     va_start(ap, fmt);
-    dprintf(fd, "%s: ", program_invocation_short_name);
-    vdprintf(fd, fmt, ap);
-    dprintf(fd, "\n");
+    vsnprintf(text, sizeof(text), fmt, ap);
     va_end(ap);
+    /* In one piece, because other threads may log to the same file. */
+    dprintf(fd, "%s: %s\n", program_invocation_short_name, text);
 }
 
 /* The waiting command has been told everything. */
