@@ -124,7 +124,7 @@ void pfs_daemon_tell(const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(text, sizeof(text), fmt, ap);
     va_end(ap);
-    /* In one piece, because other threads may log to the same file. */
+    /* Write the line with one call, so that another thread's log message can't split it. */
     dprintf(fd, "%s: %s\n", program_invocation_short_name, text);
 }
 

@@ -12,7 +12,7 @@
 
 #include "base/daemon.h"
 
-/* A socket of packets shows where each write ends. */
+/* A SOCK_SEQPACKET socket keeps writes apart, so recv() returns only the first one. */
 static void test_daemon__tells_a_line_in_one_write(void **state)
 {
     const int saved = dup(STDERR_FILENO);
